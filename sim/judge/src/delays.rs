@@ -3,6 +3,7 @@
 //! A history of Gatehouse or etcd is translated into calls of the model `auth`, so it gets the same measure as that of
 //! any other system.
 
+use crate::facts::timeline::Timeline;
 use crate::generic::auth::{
     self, AccessKind, AuthCall, AuthOperation, AuthResponse, Caller, Clock, Credentials, Grantee,
     Permission, Phase, Recording, TimedCall,
@@ -10,8 +11,8 @@ use crate::generic::auth::{
 pub use crate::generic::auth::{ChangeDelay, ChangeKind, DelayRange, DelaySummary, Delays};
 use crate::generic::linearizability::{CallOutcome, RecordedCall};
 use crate::model::{KeyRange, Refusal};
-use crate::record::calls::{self, Call};
-use crate::record::{FORCE_NEW_CLUSTER_FAULT, GrantKind, History, HistoryEventKind, Op, Outcome};
+use crate::record::calls::Call;
+use crate::record::{GrantKind, History, Op, Outcome};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -21,8 +22,9 @@ type Keys<'h> = (&'h str, &'h str);
 /// Returns the delays that the gets, puts and deletes with a token prove at each member. It uses the calls from when
 /// auth is first enabled until it is disabled or a new cluster is forced.
 pub fn measure(history: &History) -> Delays {
-    let forced = history.events.iter().position(|event| matches!(&event.what, HistoryEventKind::Fault { what } if what.starts_with(FORCE_NEW_CLUSTER_FAULT)));
-    let calls = Vec::from_iter(calls::in_order(history));
+    let timeline = Timeline::of(history);
+    let forced = timeline.new_cluster().map(|(event, _)| event);
+    let calls = Vec::from_iter(timeline.calls_in_order());
     let Some(enable) = calls.iter().find(|call| {
         matches!(
             (call.op, call.outcome),

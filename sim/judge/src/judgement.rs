@@ -1,21 +1,13 @@
-//! Entry points of the checker. If a history contains events recorded by the members, such as applied log entries, the
-//! clients' responses are checked against those events. Otherwise they are checked on their own.
+//! Entry points of the checker. They decide the kind of a history, and run its [list of rules](crate::passes).
 
 use crate::finding::RunFinding;
-use crate::live;
-use crate::passes::gatehouse;
-use crate::property::Property;
-use crate::record::History;
-use crate::record::validation;
+use crate::passes::gatehouse::GatehousePass;
+use crate::passes::{calls, etcd};
+use crate::record::{History, RuleSet};
+use crate::report::cause_report::Report;
 use crate::report::coverage::RuleCoverage;
-use crate::rules::access::max_staleness;
 use crate::rules::access::staleness::RevokedAccessStats;
-use crate::rules::errors::answers;
-use crate::rules::members::recovery::ForceNewClusterRecovery;
-use crate::rules::v2;
-use crate::rules::workloads;
-use crate::search;
-use crate::verdict::{Verdict, VerdictKind};
+use crate::verdict::Verdict;
 
 /// Result of checking a run. It holds the verdict, and measurements of how long a revoked permission or token remained
 /// usable.
@@ -39,7 +31,7 @@ pub fn verdict_of(history: &History) -> Verdict {
 ///
 /// The method depends on the kind of history:
 ///
-/// - A history from a real cluster names a rule set in its header. It is checked by [`live::check`].
+/// - A history from a real cluster names a rule set in its header. It is checked by [`live::check`](crate::live::check).
 /// - A history with only client events is checked by a [search](crate::search) for a linearization.
 /// - A history that also has the members' own events is checked by comparing the clients' calls with those events. The
 ///   search is then used only to explain violations, and to double-check a sample of the histories that pass.
@@ -82,7 +74,7 @@ pub struct Diagnosis {
     /// The cases that each rule has judged and excused.
     pub coverage: RuleCoverage,
     /// One finding for each cause, if the history is that of etcd or of a real cluster.
-    pub report: Option<live::Report>,
+    pub report: Option<Report>,
 }
 
 impl Diagnosis {
@@ -97,84 +89,29 @@ impl Diagnosis {
     }
 
     fn new(history: &History, searches: bool) -> Diagnosis {
-        let mut it = Diagnosis::default();
-        if let Some(rules) = history.header.rules {
-            let report = it.report.insert(live::check(history, rules));
-            it.finding = report.with_subjects(&report.verdict, history);
-            it.coverage.merge(&report.coverage);
-            return it;
-        }
-        if !workloads::has_all_calls(history) {
-            it.check_with_recovery(history, searches);
-        } else if let Err(defect) = validation::validate_history(history) {
-            it.finding = RunFinding::undecided(Property::History, defect);
-        }
-        let is_checkable = it.finding.is_ok() && !search::is_client_only(history);
-        it.add(|coverage| workloads::check(history, coverage));
-        it.finding = it.finding.or(history.recorded_finding());
-        // A missing answer can be the consequence of any other failure.
-        if is_checkable && it.finding.verdict.kind != VerdictKind::Stuck {
-            it.add(|coverage| answers::check(history, coverage).unwrap_or_default());
-        }
-        it
-    }
-
-    /// Adds the result of a further check. The check is skipped after a violation.
-    fn add(&mut self, check: impl FnOnce(&mut RuleCoverage) -> RunFinding) {
-        if self.finding.verdict.kind != VerdictKind::Violation {
-            self.finding = std::mem::take(&mut self.finding).or(check(&mut self.coverage));
-        }
-    }
-
-    /// Checks a history that may contain a restart with `--force-new-cluster`.
-    ///
-    /// The events after the restart are checked as a separate history. They must also satisfy property P25 (forced
-    /// recovery): the new cluster keeps every entry that the restarted member had applied, and accepts no token from
-    /// before the restart.
-    fn check_with_recovery(&mut self, history: &History, searches: bool) {
-        let Some(recovery) = ForceNewClusterRecovery::find(history) else {
-            return self.check_with_v2(history, searches);
+        let Some(rules) = history.header.rules else {
+            let pass = GatehousePass::run(history, searches);
+            return Diagnosis {
+                finding: pass.finding,
+                staleness: pass.staleness,
+                coverage: pass.coverage,
+                report: None,
+            };
         };
-        if let Some(before) = recovery.former_history() {
-            self.check_with_v2(&before, searches);
-        }
-        // The search for a linearization is left out, because it cannot explain why all tokens became invalid.
-        self.add(|coverage| match recovery.recovered_history() {
-            Ok(after) => check_v3(&after, false, coverage).0,
-            Err(finding) => finding,
-        });
-    }
-
-    /// Checks a history that may contain calls to etcd's v2 API, which are checked on their own.
-    fn check_with_v2(&mut self, history: &History, searches: bool) {
-        let split = v2::split(history);
-        if let Some(rest) = split.as_ref().map_or(Some(history), |it| it.rest.as_ref()) {
-            (self.finding, self.staleness) = check_v3(rest, searches, &mut self.coverage);
-        }
-        if let Some(split) = split {
-            self.add(|coverage| split.check_v2(coverage));
-        }
-        if self.finding.is_ok() {
-            self.add(|coverage| max_staleness::check(history, coverage).unwrap_or_default());
+        let report = report(history, rules);
+        Diagnosis {
+            finding: report.with_subjects(&report.verdict, history),
+            staleness: RevokedAccessStats::default(),
+            coverage: report.coverage.clone(),
+            report: Some(report),
         }
     }
 }
 
-fn check_v3(
-    history: &History,
-    searches: bool,
-    coverage: &mut RuleCoverage,
-) -> (RunFinding, RevokedAccessStats) {
-    let verdict = match validation::ensure_checkable(history) {
-        Err(malformed) => malformed,
-        Ok(()) if search::is_client_only(history) => search::check_client_only(history),
-        Ok(()) => {
-            let (mut finding, staleness) = gatehouse::check(history, coverage);
-            if searches {
-                finding.verdict = search::cross_check(history, finding.verdict);
-            }
-            return (finding, staleness);
-        }
-    };
-    (verdict.into(), RevokedAccessStats::default())
+/// Checks `history` by a rule set. Only a header with etcd's timing announces a committed log.
+pub(crate) fn report(history: &History, rules: RuleSet) -> Report {
+    match history.header.timing {
+        Some(timing) => etcd::check(history, rules, timing),
+        None => calls::check(history, rules),
+    }
 }

@@ -68,7 +68,7 @@ mod generic;
 // The reference model of etcd's behaviour.
 mod model;
 
-// The checker. `judgement` chooses the `rules`, which query the `facts` and add their findings to a `report`.
+// The checker. `judgement` chooses one of the `passes`, whose `rules` query the `facts` and add findings to a `report`.
 mod facts;
 mod judgement;
 pub mod live;

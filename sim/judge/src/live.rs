@@ -99,16 +99,8 @@ pub use crate::report::cause_report::{Finding, Report, ViolationImpact};
 pub use crate::report::causes::{covers, is_known_signature};
 pub use crate::report::tolerances::ToleratedServerBehaviour;
 
-use crate::facts::calls::call_facts::CallFacts;
-use crate::passes::calls::order;
-use crate::passes::etcd;
-use crate::record::validation::ensure_checkable;
-use crate::record::{History, HistoryEventKind};
-use crate::report::cause_findings;
-use crate::report::findings::CheckFindings;
-use crate::rules::members::etcd_recovery::ForcedCluster;
-use crate::rules::{access, leases, locks, watches};
-use crate::verdict::{Verdict, VerdictKind};
+use crate::judgement;
+use crate::record::History;
 
 /// Checks the clients' calls in `history` against the rule set `rules`, and returns a report with one violation for
 /// each cause. Events that members of Gatehouse recorded are ignored.
@@ -116,73 +108,5 @@ use crate::verdict::{Verdict, VerdictKind};
 /// The verdict is `Undecided` if the history is malformed, or depends on something that it does not record, such as the
 /// claims of a JWT or the expiry of a lease.
 pub fn check(history: &History, rules: RuleSet) -> Report {
-    let mut findings = CheckFindings::new(rules);
-    // Only a simulation records the claims of JWTs and the members' clocks.
-    let is_other_credential = |what: &HistoryEventKind| match what {
-        HistoryEventKind::Signed(_) => history.header.etcd.is_none(),
-        what => matches!(what, HistoryEventKind::Certified { .. }),
-    };
-    if let Err(malformed) = ensure_checkable(history) {
-        findings.add_undecided(malformed);
-    } else if history
-        .events
-        .iter()
-        .any(|event| is_other_credential(&event.what))
-    {
-        let sentence =
-            "the clients use JWTs or certificates, but only simple tokens can be checked";
-        findings.add_undecided(Verdict {
-            kind: VerdictKind::Undecided,
-            ..Verdict::violation("history", sentence.to_owned(), Vec::new())
-        });
-    } else {
-        match ForcedCluster::find(history) {
-            Some(forced) => check_both_clusters(&forced, rules, &mut findings),
-            None => check_calls(&CallFacts::of(history, rules), &mut findings),
-        }
-        if let Some(finding) = crate::facts::disturbances::check_faults_are_known(history) {
-            findings.add_undecided(finding.verdict);
-        }
-        if let Some(verdict) = crate::search::check_unanswered(history) {
-            findings.add_undecided(verdict);
-        }
-    }
-    findings.into_report(history)
-}
-
-fn check_both_clusters(forced: &ForcedCluster<'_>, rules: RuleSet, findings: &mut CheckFindings) {
-    let former = forced.former_history();
-    let former = CallFacts::of(&former, rules);
-    check_calls(&former, findings);
-    forced.check_kept(&former, findings);
-    // The second history repeats most calls of the first.
-    findings.clear_counts();
-    check_calls(&CallFacts::of(&forced.new_history(), rules), findings);
-}
-
-fn check_calls(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
-    if let Some(log) = &indexed.log {
-        // The simulator gives up the log if it cannot read it. The calls after that would all look wrong.
-        if (indexed.history.end()).is_some_and(|end| end.is_err_and(|it| it.property == "history"))
-        {
-            return;
-        }
-        access::calls_decisions::check(indexed, findings);
-        watches::calls_events::check_permissions(indexed, findings);
-        leases::calls_keys::check_disclosure(indexed, findings);
-        return etcd::check(indexed, log, findings);
-    }
-    if let Some((call, reason)) = leases::calls_keys::find_uncheckable(indexed) {
-        return findings.add_uncheckable(&call, reason);
-    }
-    let decisions = access::calls_decisions::check(indexed, findings);
-    watches::calls_events::check(indexed, findings);
-    watches::calls_events::check_permissions(indexed, findings);
-    leases::calls_keys::check(indexed, findings);
-    locks::calls_holders::check(indexed, findings);
-    leases::calls_keys::check_disclosure(indexed, findings);
-    // The linearization search models a single store, so it is skipped if the members held different states.
-    if cause_findings::disagreement(indexed.history).is_none() {
-        order::check(indexed, &decisions, findings);
-    }
+    judgement::report(history, rules)
 }

@@ -21,7 +21,6 @@ const JUDGE: &ModuleLayerTable = &[
     ),
     ("generic", &["record", "support", "text", "verdict"]),
     ("model", &["record", "text"]),
-    ("delays", &["generic", "model", "record", "text"]),
     ("synthetic", &["model", "record", "support", "text"]),
     (
         "search",
@@ -45,16 +44,23 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "rules",
         &[
-            "facts", "finding", "generic", "model", "property", "record", "report", "search",
-            "text", "verdict",
+            "facts", "finding", "generic", "model", "property", "record", "report", "text",
+            "verdict",
+        ],
+    ),
+    (
+        "passes",
+        &[
+            "facts", "finding", "model", "property", "record", "report", "rules", "search", "text",
+            "verdict",
         ],
     ),
     (
         "judgement",
-        &[
-            "finding", "property", "record", "report", "rules", "search", "verdict",
-        ],
+        &["finding", "passes", "record", "report", "rules", "verdict"],
     ),
+    ("live", &["judgement", "record", "report"]),
+    ("delays", &["facts", "generic", "model", "record", "text"]),
     ("marks", &["facts", "model", "record", "text"]),
 ];
 
@@ -243,6 +249,17 @@ fn generic_checkers_share_only_an_error_type_with_gatehouse_histories() {
     let mut found = offenders(&["sim/judge/src/generic"], &["crate::record"], &[]);
     found.retain(|line| !line.ends_with("::HistoryError;"));
     assert_none("sim/judge/src/generic must not use `record`", found);
+}
+
+/// A history file is validated while it is read, before it has a timeline.
+#[test]
+fn history_checker_reads_parsed_faults_from_the_timeline() {
+    let found = offenders(
+        &["sim/judge/src"],
+        &["FaultEvent::parse", "FaultEvent::of"],
+        &["sim/judge/src/facts/timeline.rs", "sim/judge/src/record/"],
+    );
+    assert_none("use `Timeline::faults` instead of parsing a fault", found);
 }
 
 #[test]

@@ -115,9 +115,15 @@ fn history_checker_does_not_depend_on_server_or_simulator() {
         "raft::",
         "redb::",
     ];
+    let mut found = offenders(&["sim/judge"], &words, &[]);
+    // Two modules of the checker have the name of the server's crate.
+    found.retain(|line| {
+        let line = (line.replace("facts::gatehouse::", "")).replace("passes::gatehouse::", "");
+        words.iter().any(|word| line.contains(word))
+    });
     assert_none(
         "the checker (sim/judge) must not use the server, the simulator or their runtimes",
-        offenders(&["sim/judge"], &words, &[]),
+        found,
     );
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("sim/judge/Cargo.toml");
     let manifest = fs::read_to_string(manifest).expect("sim/judge/Cargo.toml can be read");

@@ -1,8 +1,8 @@
 //! Indexes of a history, which are built once and which the [rules](crate::rules) query.
 //!
-//! [`clocks`] and [`disturbances`] read the members' clocks and the periods in which deadlines apply. The other facts
-//! depend on what the history records. [`evidence`] has those of Gatehouse's log. [`live`] has those of etcd's log, or of
-//! the clients' calls if there is no log.
+//! Every history has a [`timeline`] and [`disturbances`], and [`requirements`] lists the permissions that a call needs.
+//! The other facts depend on the kind of history: [`gatehouse`] has those of Gatehouse's log, [`etcd`] those of etcd's
+//! log, and [`calls`] those that follow from the clients' calls.
 
 pub(crate) mod calls;
 pub(crate) mod clocks;
@@ -10,3 +10,4 @@ pub(crate) mod disturbances;
 pub(crate) mod etcd;
 pub(crate) mod gatehouse;
 pub(crate) mod requirements;
+pub(crate) mod timeline;

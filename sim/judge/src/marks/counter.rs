@@ -144,7 +144,6 @@ impl<'h> CoverageCounter<'h> {
                 self.signed.insert(signed.call, signed);
             }
             HistoryEventKind::Clock { .. } => self.clocks.observe(event),
-            HistoryEventKind::Fault { what } => self.fault(FaultEvent::parse(what)),
             _ => {}
         }
     }
@@ -247,7 +246,7 @@ impl<'h> CoverageCounter<'h> {
         ]
     }
 
-    fn fault(&mut self, fault: FaultEvent<'_>) {
+    pub(super) fn fault(&mut self, fault: FaultEvent<'_>) {
         self.down.extend(fault.killed_member());
         match fault {
             FaultEvent::TailRemoved { .. } => self.hit(CoveragePoint::ConflictingTailRemoved),

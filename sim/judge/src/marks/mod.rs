@@ -17,6 +17,7 @@ mod tests;
 pub use crate::deprecated::of_history;
 pub use mark::CoveragePoint;
 
+use crate::facts::timeline::Timeline;
 use crate::record::{History, HistoryEventKind};
 use counter::CoverageCounter;
 use std::collections::BTreeMap;
@@ -34,9 +35,13 @@ pub type CoverageCounts = BTreeMap<String, u64>;
 /// result has an entry for every coverage point, even if its count is zero.
 pub fn count(history: &History) -> CoverageCounts {
     let mut counter = CoverageCounter::new(&history.header);
-    let unhealed = history.events.iter();
-    for event in unhealed.take_while(|event| event.what != HistoryEventKind::Healed) {
+    let faults = Timeline::of(history).faults;
+    let unhealed = (history.events.iter()).take_while(|it| it.what != HistoryEventKind::Healed);
+    for (position, event) in unhealed.enumerate() {
         counter.observe(event);
+        if let Some(fault) = faults.get(&position) {
+            counter.fault(*fault);
+        }
     }
     CoveragePoint::ALL
         .into_iter()

@@ -1,12 +1,49 @@
-//! The checks that need the [committed log](crate::facts::etcd). They replace the search for an order, and
-//! the checks of watches, leases and locks that rely on the responses alone.
+//! The rules for a history of simulated etcd. Its committed log replaces the search for an order of the calls.
 
 use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
+use crate::facts::timeline::Timeline;
+use crate::record::{ClusterTiming, History, RuleSet};
+use crate::report::cause_report::Report;
 use crate::report::findings::CheckFindings;
+use crate::rules::members::etcd_recovery::ForcedCluster;
 use crate::rules::{access, errors, keys, leases, locks, members, watches};
 
-pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(history: &History, rules: RuleSet, timing: ClusterTiming) -> Report {
+    super::report_causes(history, rules, |timeline, findings| {
+        let Some(forced) = ForcedCluster::find(timeline) else {
+            return check_cluster(
+                timeline,
+                &ReplayedLog::of(timeline, timing),
+                rules,
+                findings,
+            );
+        };
+        let (former, new) = (forced.former_history(), forced.new_history());
+        let (former, new) = (&Timeline::of(&former), &Timeline::of(&new));
+        let log = &ReplayedLog::of(former, timing);
+        check_cluster(former, log, rules, findings);
+        forced.check_kept(former, log, findings);
+        // The second history repeats most calls of the first.
+        findings.clear_counts();
+        check_cluster(new, &ReplayedLog::of(new, timing), rules, findings);
+    })
+}
+
+fn check_cluster(
+    timeline: &Timeline<'_>,
+    log: &ReplayedLog<'_>,
+    rules: RuleSet,
+    findings: &mut CheckFindings,
+) {
+    // The simulator gives up the log if it cannot read it. The calls after that would all look wrong.
+    if (timeline.history.end()).is_some_and(|end| end.is_err_and(|it| it.property == "history")) {
+        return;
+    }
+    let indexed = &CallFacts::of(timeline, Some(log), rules);
+    access::calls_decisions::check(indexed, findings);
+    watches::calls_events::check_permissions(indexed, findings);
+    leases::calls_keys::check_disclosure(indexed, findings);
     keys::etcd_responses::check(indexed, log, findings);
     if let Some(call) = keys::etcd_responses::first_wrong(indexed, log) {
         keys::etcd_diagnosis::report(indexed, log, call, findings);

@@ -1,4 +1,4 @@
-//! The result of checking the history of a real cluster: findings, and counts of tolerated behaviour.
+//! The result of checking the history of etcd or a real cluster: findings, and counts of tolerated behaviour.
 
 use super::coverage::RuleCoverage;
 use super::tolerances::ToleratedServerBehaviour;

@@ -1,17 +1,13 @@
-//! The rules that a history must satisfy, in one folder for each topic.
+//! The rules that a history must satisfy, in one folder for each topic. The [passes](crate::passes) run them.
 //!
 //! A rule can have variants, because histories differ in what they record. A file's prefix says where it applies, and
 //! each topic's header gives the details.
 //!
-//! | prefix | history | what it records besides the calls | run by |
-//! |---|---|---|---|
-//! | none | simulated Gatehouse | each member's log entries, and the state that served each read | [`gatehouse_log`] |
-//! | `etcd_` | simulated etcd | the committed log, and each member's applied index | [`live`] |
-//! | `live_` | real cluster; for permissions, also simulated etcd | no log is needed | [`live`] |
-//!
-//! Two folders serve all topics on Gatehouse. [`replay`] compares every log entry with the [model](crate::model), which
-//! defines what each request does. [`attribution`] names the property that a wrong decision violates.
-//! [`crate::judgement`] runs [`v2`], [`workloads`], [`errors::answers`] and [`members::recovery`] itself.
+//! | prefix | history | what it records besides the calls |
+//! |---|---|---|
+//! | none | simulated Gatehouse | each member's log entries, and the state that served each read |
+//! | `etcd_` | simulated etcd | the committed log, and each member's applied index |
+//! | `calls_` | real cluster; for permissions, also simulated etcd | no log is needed |
 
 pub(crate) mod access;
 pub(crate) mod audit;

@@ -2,21 +2,21 @@
 
 use super::auth_states::{AuthStateTimeline, repeated_grants};
 use super::writes::DefiniteAndIndeterminateWrites;
-use crate::facts::clocks::MemberClocks;
 use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::facts::requirements::{CallAuthorisationCategory, LeasedKey};
+use crate::facts::timeline::Timeline;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::{AuthAccounts, KeyRange};
-use crate::record::calls::{self, Call, NEVER};
-use crate::record::{FaultEvent, History, HistoryEventKind, IssuedJwt, Op, RuleSet};
+use crate::record::calls::{Call, NEVER};
+use crate::record::{FaultEvent, History, IssuedJwt, Op, RuleSet};
 use crate::report::tolerances::ToleratedServerBehaviour;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
-/// tokens and member outages.
+/// The lookup tables that the rules for etcd and for real clusters share.
 pub(crate) struct CallFacts<'h> {
     pub(crate) history: &'h History,
-    pub(crate) calls: BTreeMap<u64, Call<'h>>,
+    pub(crate) timeline: &'h Timeline<'h>,
+    pub(crate) calls: &'h BTreeMap<u64, Call<'h>>,
     pub(crate) states: AuthStateTimeline,
     pub(crate) writes: DefiniteAndIndeterminateWrites<'h>,
     /// Numbers of the GrantPermission calls that may have left the role's earlier permission for the same key range in
@@ -27,11 +27,8 @@ pub(crate) struct CallFacts<'h> {
     /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
     /// event that killed the member to the event that restarted it.
     outages: Vec<(u64, HistoryEventInterval)>,
-    /// The claims of each JWT, by the number of the call that produced it.
-    jwts: BTreeMap<u64, &'h IssuedJwt>,
-    pub(crate) clocks: MemberClocks,
     /// The committed log, if the history records it.
-    pub(crate) log: Option<ReplayedLog<'h>>,
+    pub(crate) log: Option<&'h ReplayedLog<'h>>,
 }
 
 /// An auth token, with the login that issued it.
@@ -64,26 +61,24 @@ impl LoginToken<'_> {
 }
 
 impl<'h> CallFacts<'h> {
-    /// Builds the lookup tables for `history`, which must be well formed.
-    pub(crate) fn of(history: &'h History, rules: RuleSet) -> CallFacts<'h> {
-        let calls = calls::read(history);
+    /// Builds the lookup tables for a well-formed history.
+    pub(crate) fn of(
+        timeline: &'h Timeline<'h>,
+        log: Option<&'h ReplayedLog<'h>>,
+        rules: RuleSet,
+    ) -> CallFacts<'h> {
+        let calls = &timeline.calls;
         let mut additive_grants = BTreeSet::new();
         if rules.tolerates(ToleratedServerBehaviour::RepeatedGrantAdds) {
-            additive_grants = repeated_grants(&calls);
+            additive_grants = repeated_grants(calls);
         }
-        let log = ReplayedLog::of(history, &calls);
-        let states = match &log {
+        let states = match log {
             Some(log) => AuthStateTimeline::of_log(log),
-            None => AuthStateTimeline::of(&calls, &additive_grants),
+            None => AuthStateTimeline::of(calls, &additive_grants),
         };
-        let jwts = history.events.iter().filter_map(|event| match &event.what {
-            HistoryEventKind::Signed(jwt) => Some((jwt.call, &**jwt)),
-            _ => None,
-        });
-        let jwts: BTreeMap<u64, &IssuedJwt> = jwts.collect();
         let mut tokens = BTreeMap::new();
         for login in calls.values() {
-            let (user, epochs, is_forged) = match (login.op, jwts.get(&login.number)) {
+            let (user, epochs, is_forged) = match (login.op, timeline.jwts.get(&login.number)) {
                 (Op::Login { user, password }, _) => {
                     let accepting = states.during(login.interval());
                     let accepting = accepting
@@ -104,22 +99,16 @@ impl<'h> CallFacts<'h> {
             tokens.insert(login.number, token);
         }
         CallFacts {
-            history,
-            jwts,
+            history: timeline.history,
+            timeline,
             log,
-            clocks: MemberClocks::of(&history.events),
-            writes: DefiniteAndIndeterminateWrites::of(&calls),
+            writes: DefiniteAndIndeterminateWrites::of(calls),
             calls,
             states,
             additive_grants,
             tokens,
-            outages: outages(history),
+            outages: outages(timeline),
         }
-    }
-
-    /// Returns the time of the history's last event, in microseconds.
-    pub(crate) fn end_us(&self) -> u64 {
-        self.history.events.last().map_or(0, |event| event.at_us)
     }
 
     pub(crate) fn token(&self, call: &Call<'_>) -> Option<&LoginToken<'h>> {
@@ -127,7 +116,7 @@ impl<'h> CallFacts<'h> {
     }
 
     pub(crate) fn jwt(&self, call: &Call<'_>) -> Option<&'h IssuedJwt> {
-        self.jwts.get(&call.token?).copied()
+        self.timeline.jwts.get(&call.token?).copied()
     }
 
     /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
@@ -167,7 +156,7 @@ impl<'h> CallFacts<'h> {
     /// member had to catch up with the cluster to answer that call. The interval ends when `call` ends. With the
     /// committed log, the member's applied index is known instead.
     pub(crate) fn lagging_interval(&self, call: &Call<'_>) -> HistoryEventInterval {
-        if let Some(log) = &self.log {
+        if let Some(log) = self.log {
             return log.local_interval(call, call.member);
         }
         let is_linearizable = |op: &Op| {
@@ -197,7 +186,7 @@ impl<'h> CallFacts<'h> {
         call: &Call<'_>,
         interval: HistoryEventInterval,
     ) -> Vec<LeasedKey> {
-        if let Some(log) = &self.log {
+        if let Some(log) = self.log {
             let states = log.states_during(interval);
             let mut leased = leased_in(log, &states[..1], call);
             let is_attached = |it: &LeasedKey, state: &ClusterState| {
@@ -229,7 +218,7 @@ impl<'h> CallFacts<'h> {
 
     /// Returns the keys that can have been attached to a lease by the end of `call`.
     pub(crate) fn possibly_leased(&self, call: &Call<'_>) -> Vec<LeasedKey> {
-        if let Some(log) = &self.log {
+        if let Some(log) = self.log {
             return leased_in(log, log.states_during(self.lagging_interval(call)), call);
         }
         let puts = self.writes.leased_puts();
@@ -264,12 +253,9 @@ fn leased_in(log: &ReplayedLog<'_>, states: &[ClusterState], call: &Call<'_>) ->
 
 /// Returns the periods during which a member was down, each with the member's number. They are read from fault events
 /// such as `kill n2` and `restart n2`. A member that is started without a kill is new, and was down from the beginning.
-fn outages(history: &History) -> Vec<(u64, HistoryEventInterval)> {
+fn outages(timeline: &Timeline<'_>) -> Vec<(u64, HistoryEventInterval)> {
     let mut outages: Vec<(u64, HistoryEventInterval)> = Vec::new();
-    for (index, event) in history.events.iter().enumerate() {
-        let Some(fault) = FaultEvent::of(&event.what) else {
-            continue;
-        };
+    for (&index, &fault) in &timeline.faults {
         if let Some(member) = fault.killed_member() {
             outages.push((
                 member,

@@ -1,7 +1,6 @@
-//! The facts of a history of a real cluster or of a simulated etcd. [`call_facts`] holds them all.
+//! The facts that follow from the clients' calls. [`call_facts`] holds them all.
 //!
-//! If the history has etcd's [`log`], the state of the cluster is known at every moment. Otherwise [`auth_states`] and
-//! [`writes`] derive from the calls which states were possible.
+//! [`auth_states`] and [`writes`] derive which states were possible. [etcd's log](super::etcd) narrows them to one.
 
 mod auth_states;
 pub(crate) mod call_facts;

@@ -47,8 +47,12 @@ impl<'h> CallFacts<'h> {
         }
         let settings = self.history.header.tokens;
         let (ttl_us, _) = drift_bounds(u128::from(settings.ttl_ms) * 1_000, settings);
-        let is_old =
-            |since_us: u64| call.ended_us.min(self.end_us()).saturating_sub(since_us) >= ttl_us;
+        let is_old = |since_us: u64| {
+            call.ended_us
+                .min(self.timeline.end().at_us)
+                .saturating_sub(since_us)
+                >= ttl_us
+        };
         if self.log.is_none() || !is_old(token.login.sent_us) {
             return is_old(token.login.sent_us);
         }
@@ -129,11 +133,12 @@ impl<'h> CallFacts<'h> {
         let expiry = self.jwt(call)?.expires_us;
         // A call with an unknown outcome can reach its member later.
         let ended_us = if call.interval().to == NEVER {
-            self.end_us()
+            self.timeline.end().at_us
         } else {
             call.ended_us
         };
         let (first, last) = self
+            .timeline
             .clocks
             .reading_range(call.member, call.sent_us, ended_us);
         Some((first.saturating_sub(expiry), last.saturating_sub(expiry)))

@@ -1,7 +1,7 @@
 //! Tests of what each event means for the stability of a cluster.
 
 use super::*;
-use crate::record::{Event, Op, Outcome, StallFault};
+use crate::record::{Event, History, Op, Outcome, StallFault};
 
 /// Builds a history from `events` and asserts when the cluster is unstable. `expected[i]` is `true` if the cluster
 /// must be unstable just after `events[i]`, and `false` if it must be stable. The events are one second apart, and
@@ -21,7 +21,7 @@ fn check(events: &[HistoryEventKind], expected: &[bool]) -> Vec<Disturbance> {
         header: crate::record::Header::default(),
         events: events.collect(),
     };
-    let all = Disturbances::of(&history).all.into_iter();
+    let all = Disturbances::of(&Timeline::of(&history)).all.into_iter();
     let (absences, others): (Vec<_>, Vec<_>) = all.partition(|it| it.reach == Reach::Absence);
     let unstable = Periods::from_iter(others.iter().map(|it| it.period));
     let actual: Vec<bool> = (1..)

@@ -1,8 +1,8 @@
 //! Decides what each event of a history means for the stability of the cluster.
 
 use super::disturbance::{Disturbance, Disturbances, Reach, Roles};
-use crate::record::calls;
-use crate::record::{FaultEvent, History, HistoryEventKind, Op, Outcome, StallFault};
+use crate::facts::timeline::Timeline;
+use crate::record::{FaultEvent, HistoryEventKind, Op, Outcome, StallFault};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,18 +59,14 @@ pub(super) struct ClusterStabilityTracker<'h> {
 }
 
 impl<'h> ClusterStabilityTracker<'h> {
-    pub(super) fn new(history: &'h History) -> Self {
+    pub(super) fn new(timeline: &Timeline<'h>) -> Self {
         let mut tracker = ClusterStabilityTracker::default();
-        for event in &history.events {
-            if let HistoryEventKind::Started { member, .. } = event.what {
-                tracker.roles.voters.insert(member);
-            }
-        }
-        tracker.waits_for_starts = history.header.limits.is_some();
+        tracker.roles.voters = timeline.starts.iter().map(|(_, member)| *member).collect();
+        tracker.waits_for_starts = timeline.history.header.limits.is_some();
         if tracker.waits_for_starts {
             tracker.outside.clone_from(&tracker.roles.voters);
         }
-        for call in calls::in_order(history).filter(|call| !call.is_refused()) {
+        for call in timeline.calls.values().filter(|call| !call.is_refused()) {
             match *call.op {
                 Op::MemberAdd { new, .. } => {
                     tracker.roles.voters.remove(&new);
@@ -92,7 +88,12 @@ impl<'h> ClusterStabilityTracker<'h> {
         self.found
     }
 
-    pub(super) fn observe(&mut self, at_us: u64, what: &'h HistoryEventKind) {
+    pub(super) fn observe(
+        &mut self,
+        at_us: u64,
+        what: &'h HistoryEventKind,
+        fault: Option<FaultEvent<'h>>,
+    ) {
         self.now_us = at_us;
         match what {
             HistoryEventKind::Role { member, leader, .. } => {
@@ -143,8 +144,8 @@ impl<'h> ClusterStabilityTracker<'h> {
             HistoryEventKind::Return { call, outcome } => {
                 return self.observe_change(*call, Some(outcome));
             }
-            HistoryEventKind::Fault { what } => self.observe_fault(FaultEvent::parse(what)),
             HistoryEventKind::Healed => self.faults.clear(),
+            _ if let Some(fault) = fault => self.observe_fault(fault),
             _ => return,
         }
         self.update();
@@ -229,15 +230,10 @@ impl<'h> ClusterStabilityTracker<'h> {
             F::Member(member, _) => (Some(member), Reach::Everything),
             F::Absent(member) | F::Outside(member) => (Some(member), Reach::Absence),
             // If one side is a single follower, the others still reach each other.
-            F::Cut(links) | F::Slow(links) => {
-                let mut singles = links
-                    .split(' ')
-                    .filter_map(|side| side.strip_prefix('n')?.parse().ok());
-                (
-                    singles.find(|it| !self.roles.leaders.contains(it)),
-                    Reach::Replication,
-                )
-            }
+            F::Cut(links) | F::Slow(links) => (
+                FaultEvent::single_sides(links).find(|it| !self.roles.leaders.contains(it)),
+                Reach::Replication,
+            ),
             F::Garble | F::NoLeader => (None, Reach::Replication),
             F::Latency | F::Loss | F::Mirror(_) | F::Unknown => (None, Reach::Everything),
         };

@@ -1,7 +1,8 @@
 //! The progress of each member: its applied index, the snapshots that it installed, its starts and its leadership.
 
+use crate::facts::timeline::{Timeline, events};
 use crate::model::call_outcomes::HistoryEventInterval;
-use crate::record::{FaultEvent, History, HistoryEventKind};
+use crate::record::{FaultEvent, HistoryEventKind};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -27,10 +28,11 @@ struct Member {
 pub(crate) struct MemberProgress(BTreeMap<u64, Member>);
 
 impl MemberProgress {
-    pub(super) fn of(history: &History) -> MemberProgress {
+    pub(super) fn of(timeline: &Timeline<'_>) -> MemberProgress {
         let mut members: BTreeMap<u64, Member> = BTreeMap::new();
-        for (event, timed) in history.events.iter().enumerate() {
-            match &timed.what {
+        for (at, what) in events(timeline.history) {
+            let (event, at_us) = (at.event, at.at_us);
+            match what {
                 HistoryEventKind::Reached {
                     member,
                     index,
@@ -39,7 +41,7 @@ impl MemberProgress {
                     let applied = &mut members.entry(*member).or_default().applied;
                     applied.push(AppliedChange {
                         event,
-                        at_us: timed.at_us,
+                        at_us,
                         from: applied.last().map_or(0, |last| last.to),
                         to: usize::try_from(*index).unwrap_or(usize::MAX),
                         is_snapshot: *snapshot,
@@ -49,12 +51,12 @@ impl MemberProgress {
                     let roles = &mut members.entry(*member).or_default().roles;
                     roles.push((event, *leader));
                 }
-                HistoryEventKind::Fault { what } => {
-                    if let FaultEvent::Restart { member } = FaultEvent::parse(what) {
+                HistoryEventKind::Fault { .. } => {
+                    if let FaultEvent::Restart { member } = timeline.faults[&event] {
                         let member = members.entry(member).or_default();
-                        member.starts.push((event, timed.at_us));
+                        member.starts.push((event, at_us));
                         member.roles.push((event, false));
-                    } else if FaultEvent::parse(what).survivor().is_some() {
+                    } else if timeline.faults[&event].survivor().is_some() {
                         for member in members.values_mut() {
                             member.roles.push((event, false));
                         }

@@ -12,9 +12,10 @@ mod state;
 pub(crate) use replay::{ReplayedEntry, is_same_result};
 pub(crate) use state::ClusterState;
 
+use crate::facts::timeline::Timeline;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
-use crate::record::{History, Op};
+use crate::record::{ClusterTiming, Op};
 use members::MemberProgress;
 use stability::Stability;
 use std::collections::BTreeMap;
@@ -33,19 +34,17 @@ pub(crate) struct ReplayedLog<'h> {
 }
 
 impl<'h> ReplayedLog<'h> {
-    /// Returns `None` if `history` does not record the log.
-    pub(crate) fn of(history: &'h History, calls: &BTreeMap<u64, Call<'h>>) -> Option<Self> {
-        let timing = history.header.timing?;
-        let (entries, states) = replay::replay(history, calls);
+    pub(crate) fn of(timeline: &Timeline<'h>, timing: ClusterTiming) -> Self {
+        let (entries, states) = replay::replay(timeline);
         let numbered = (1..).zip(&entries);
         let by_call = numbered.filter_map(|(index, entry)| Some((entry.call?, index)));
-        Some(ReplayedLog {
+        ReplayedLog {
             by_call: by_call.collect(),
-            stability: Stability::of(history, calls, timing),
-            members: MemberProgress::of(history),
+            stability: Stability::of(timeline, timing),
+            members: MemberProgress::of(timeline),
             entries,
             states,
-        })
+        }
     }
 
     /// Returns all entries, each with its index.

@@ -4,11 +4,12 @@
 //! same user. Such calls have the same effect, so their responses decide between them.
 
 use super::state::ClusterState;
+use crate::facts::timeline::{Timeline, events};
 use crate::model::Refusal;
 use crate::model::reply_comparison::{replies_match, replies_match_despite_ties};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{CommittedEntry, FaultEvent, History, HistoryEventKind, Op, Reply};
+use crate::record::{CommittedEntry, HistoryEventKind, Op, Reply};
 use std::collections::BTreeMap;
 
 /// A committed entry, with the result of applying it.
@@ -36,17 +37,13 @@ struct Proposal<'h> {
     logged: Op,
 }
 
-/// Returns the entries of `history`, and the states before and after each.
-pub(super) fn replay<'h>(
-    history: &'h History,
-    calls: &BTreeMap<u64, Call<'h>>,
-) -> (Vec<ReplayedEntry<'h>>, Vec<ClusterState>) {
-    let events = history.events.iter().enumerate();
-    let entries = events.filter_map(|(event, timed)| match &timed.what {
+/// Returns the entries of a history, and the states before and after each.
+pub(super) fn replay<'h>(timeline: &Timeline<'h>) -> (Vec<ReplayedEntry<'h>>, Vec<ClusterState>) {
+    let entries = events(timeline.history).filter_map(|(at, what)| match what {
         HistoryEventKind::Committed { entry } => Some(ReplayedEntry {
             committed: entry,
-            event,
-            at_us: timed.at_us,
+            event: at.event,
+            at_us: at.at_us,
             call: None,
             op: entry.op.as_ref(),
             refusal: None,
@@ -55,9 +52,9 @@ pub(super) fn replay<'h>(
         _ => None,
     });
     let mut entries: Vec<ReplayedEntry<'h>> = entries.collect();
-    let mut waiting = proposals(history, calls);
+    let mut waiting = proposals(timeline);
     let (mut state, mut states) = (ClusterState::default(), Vec::new());
-    let mut forced = FaultEvent::new_cluster(history);
+    let mut forced = timeline.new_cluster();
     for position in 0..entries.len() {
         states.push(state.clone());
         let (entry, later) = entries[position..]
@@ -85,11 +82,12 @@ pub(super) fn replay<'h>(
     (entries, states)
 }
 
-fn proposals<'h>(history: &'h History, calls: &BTreeMap<u64, Call<'h>>) -> Vec<Proposal<'h>> {
-    let jwts = history.events.iter().filter_map(|event| match &event.what {
-        HistoryEventKind::Signed(jwt) => Some((jwt.call, jwt.user.as_str())),
-        _ => None,
-    });
+fn proposals<'h>(timeline: &Timeline<'h>) -> Vec<Proposal<'h>> {
+    let calls = &timeline.calls;
+    let jwts = timeline
+        .jwts
+        .values()
+        .map(|jwt| (jwt.call, jwt.user.as_str()));
     let logins = calls.values().filter_map(|call| match call.op {
         Op::Login { user, .. } => Some((call.number, user.as_str())),
         _ => None,

@@ -2,10 +2,10 @@
 //! disturbance suspends them at all members.
 
 use crate::facts::disturbances::{Disturbance, Disturbances, Periods, Reach};
+use crate::facts::timeline::{Timeline, events};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{AnnotationKind, ClusterTiming, FaultEvent, History, HistoryEventKind, Op};
-use std::collections::BTreeMap;
+use crate::record::{AnnotationKind, ClusterTiming, FaultEvent, HistoryEventKind, Op};
 
 /// Longest pause before a member reconnects, or the network of an earlier simulator repeats a blocked message, in
 /// microseconds. The pause doubles, so it is also no longer than the fault was.
@@ -28,55 +28,33 @@ pub(crate) struct Stability {
 }
 
 impl Stability {
-    pub(super) fn of(
-        history: &History,
-        calls: &BTreeMap<u64, Call<'_>>,
-        timing: ClusterTiming,
-    ) -> Stability {
+    pub(super) fn of(timeline: &Timeline<'_>, timing: ClusterTiming) -> Stability {
         let (election_us, response_us) = (
             timing.election_ms.saturating_mul(1_000),
             timing.response_ms.saturating_mul(1_000),
         );
         // A leader drops proposals while it hands over its role, and a membership change while another is pending.
-        let transfers = calls
+        let transfers = timeline
+            .calls
             .values()
             .filter(|call| matches!(call.op, Op::MoveLeader { .. }) && call.error().is_none());
         let transfers =
             transfers.map(|call| (call.sent_us, call.ended_us.saturating_add(election_us)));
         let mut others: Vec<(u64, u64)> = transfers.collect();
-        others.extend(lost_period(history));
-        let (mut first_fault_us, mut elections) = (u64::MAX, 0);
-        for event in &history.events {
-            let is_fault = match &event.what {
+        others.extend(lost_period(timeline));
+        others.extend(
+            events(timeline.history).filter_map(|(at, what)| match what {
                 HistoryEventKind::Committed { entry } => {
-                    let is_change = entry.op.as_ref().is_some_and(is_membership_change);
-                    others.extend(is_change.then_some((event.at_us, event.at_us)));
-                    false
+                    is_membership_change(entry.op.as_ref()?).then_some((at.at_us, at.at_us))
                 }
-                HistoryEventKind::Annotations { annotations } => {
-                    let delays = annotations.iter();
-                    let delays = delays.filter(|it| it.kind == AnnotationKind::ScheduledDelay);
-                    others.extend(delays.map(|it| (it.from_us, it.until_us)));
-                    false
-                }
-                HistoryEventKind::Role { leader: true, .. } => {
-                    elections += 1;
-                    elections > 1
-                }
-                // A restart without a kill is the first start of a new member.
-                HistoryEventKind::Fault { what } => !matches!(
-                    FaultEvent::parse(what),
-                    FaultEvent::ClockDrift { .. }
-                        | FaultEvent::ClockOffset { .. }
-                        | FaultEvent::Restart { .. }
-                ),
-                _ => false,
-            };
-            if is_fault {
-                first_fault_us = first_fault_us.min(event.at_us);
-            }
-        }
-        let all = Disturbances::of(history).all.into_iter();
+                _ => None,
+            }),
+        );
+        let delays =
+            (timeline.history.annotations()).filter(|it| it.kind == AnnotationKind::ScheduledDelay);
+        others.extend(delays.map(|it| (it.from_us, it.until_us)));
+        let first_fault_us = first_fault_us(timeline);
+        let all = Disturbances::of(timeline).all.into_iter();
         let (absences, all): (Vec<_>, Vec<_>) = all.partition(|it| it.reach == Reach::Absence);
         let periods = Periods::from_iter(all.iter().map(|it| it.period).chain(others));
         let prolonged = |extra_us: &dyn Fn(u64) -> u64| ClusterInstabilityPeriods {
@@ -87,10 +65,10 @@ impl Stability {
                 )
             })),
             absences: absences.clone(),
-            end_us: history.events.last().map_or(0, |event| event.at_us),
+            end_us: timeline.end().at_us,
         };
         let mut service = prolonged(&|_| RECOVERY_US);
-        service.absences.extend(start_periods(history, calls));
+        service.absences.extend(start_periods(timeline));
         Stability {
             faults: all
                 .iter()
@@ -126,14 +104,26 @@ impl Stability {
     }
 }
 
+/// Returns the time of the first fault or change of the leader, or `u64::MAX`.
+fn first_fault_us(timeline: &Timeline<'_>) -> u64 {
+    use FaultEvent::{ClockDrift, ClockOffset, Restart};
+    // A restart without a kill is the first start of a new member.
+    let mut faults = timeline.faults.iter();
+    let fault = faults
+        .find(|(_, it)| !matches!(it, ClockDrift { .. } | ClockOffset { .. } | Restart { .. }));
+    let fault_us = fault.map_or(u64::MAX, |(event, _)| timeline.history.events[*event].at_us);
+    (timeline.elections.get(1)).map_or(fault_us, |it| it.at.at_us.min(fault_us))
+}
+
 /// Returns the period from each start of a member to its first success. A member that joins may have to repeat its
 /// announcement too, although no fault has preceded its start.
-fn start_periods(history: &History, calls: &BTreeMap<u64, Call<'_>>) -> Vec<Disturbance> {
-    let periods = history.events.iter().filter_map(|event| {
-        let FaultEvent::Restart { member } = FaultEvent::of(&event.what)? else {
+fn start_periods(timeline: &Timeline<'_>) -> Vec<Disturbance> {
+    let periods = timeline.faults.iter().filter_map(|(event, fault)| {
+        let FaultEvent::Restart { member } = *fault else {
             return None;
         };
-        let served = calls.values().filter(|call| {
+        let event = &timeline.history.events[*event];
+        let served = timeline.calls.values().filter(|call| {
             call.member == member && call.ended_us > event.at_us && call.reply().is_some()
         });
         let limit_us = event.at_us.saturating_add(RECOVERY_US);
@@ -151,8 +141,8 @@ fn start_periods(history: &History, calls: &BTreeMap<u64, Call<'_>>) -> Vec<Dist
 }
 
 /// Returns the period before a forced new cluster in which the former one may have committed entries that are lost.
-fn lost_period(history: &History) -> Option<(u64, u64)> {
-    let (stopped, _) = FaultEvent::new_cluster(history)?;
+fn lost_period(timeline: &Timeline<'_>) -> Option<(u64, u64)> {
+    let (history, (stopped, _)) = (timeline.history, timeline.new_cluster()?);
     let mut earlier = history.events[..stopped].iter();
     let last = earlier.rfind(|it| matches!(it.what, HistoryEventKind::Committed { .. }))?;
     Some((last.at_us, history.events[stopped].at_us))

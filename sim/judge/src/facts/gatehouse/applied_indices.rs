@@ -1,7 +1,8 @@
 //! Tracks each member's applied index over the course of a history.
 
-use super::run::{ClientCall, HistoryEventNumberAndTime};
-use crate::record::{Event, History, HistoryEventKind};
+use super::run::ClientCall;
+use crate::facts::timeline::{HistoryEventNumberAndTime, events};
+use crate::record::{History, HistoryEventKind};
 use std::collections::BTreeMap;
 
 /// Every member's applied index over time.
@@ -10,21 +11,38 @@ pub(crate) struct AppliedIndices {
     /// For each member, the history of its applied index. Each element holds an event that changed the applied index,
     /// and the new value.
     members: BTreeMap<u64, Vec<(HistoryEventNumberAndTime, u64)>>,
+    pub(crate) skips: Vec<EntriesSkippedBySnapshot>,
+}
+
+/// A range of log entries that a member skipped by installing a snapshot.
+#[derive(Debug)]
+pub(crate) struct EntriesSkippedBySnapshot {
+    pub(crate) member: u64,
+    /// Index of the history event that records the snapshot installation.
+    pub(crate) event: usize,
+    pub(crate) from: u64,
+    pub(crate) to: u64,
 }
 
 impl AppliedIndices {
     pub(crate) fn of(history: &History) -> AppliedIndices {
         let mut indices = AppliedIndices::default();
-        for (event, Event { at_us, what }) in history.events.iter().enumerate() {
+        for (position, what) in events(history) {
             let (member, index) = match what {
                 HistoryEventKind::Applied(applied) => (applied.member, applied.index),
                 HistoryEventKind::Installed(installed) => (installed.member, installed.index),
                 HistoryEventKind::Started { member, index } => (*member, *index),
                 _ => continue,
             };
-            let at_us = *at_us;
-            let position = HistoryEventNumberAndTime { event, at_us };
             let steps = indices.members.entry(member).or_default();
+            if let HistoryEventKind::Installed(_) = what {
+                indices.skips.push(EntriesSkippedBySnapshot {
+                    member,
+                    event: position.event,
+                    from: index_before(steps, position.event),
+                    to: index,
+                });
+            }
             steps.push((position, index));
         }
         indices

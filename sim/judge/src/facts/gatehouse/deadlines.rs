@@ -5,7 +5,8 @@
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::disturbances::{Disturbance, Disturbances, Periods, Reach};
-use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits, calls};
+use crate::facts::timeline::Timeline;
+use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time in which a member works off the backlog of a fault, as a multiple of the fault's duration.
@@ -80,10 +81,11 @@ pub(crate) struct Deadlines {
 }
 
 impl Deadlines {
-    pub(crate) fn of(history: &History) -> Deadlines {
-        let (found, progress) = (Disturbances::of(history), Progress::of(history));
+    pub(crate) fn of(timeline: &Timeline<'_>) -> Deadlines {
+        let history = timeline.history;
+        let (found, progress) = (Disturbances::of(timeline), Progress::of(timeline));
         let Some(limits) = history.header.limits else {
-            return Deadlines::without_limits(history, &found, &progress);
+            return Deadlines::without_limits(timeline, &found, &progress);
         };
         let micros = |ms: u64| drift_bounds(u128::from(ms) * 1_000, history.header.tokens).1;
         let recovered = |member: Option<u64>, (from_us, to_us): (u64, u64), is_injected: bool| {
@@ -161,13 +163,17 @@ impl Deadlines {
             token_grace_us: micros(limits.election_ms.saturating_mul(3)),
             deletions: found.deletions.iter().copied().collect(),
             faults: faults.map(|it| it.period).collect(),
-            end_us: history.events.last().map_or(0, |event| event.at_us),
+            end_us: timeline.end().at_us,
         }
     }
 
     /// The simulator that recorded no limits blocked links for longer than their faults, so every disturbance counts
     /// for every member.
-    fn without_limits(history: &History, found: &Disturbances, progress: &Progress) -> Deadlines {
+    fn without_limits(
+        timeline: &Timeline<'_>,
+        found: &Disturbances,
+        progress: &Progress,
+    ) -> Deadlines {
         let margin_us = TimeLimits::default().response_ms * 1_000;
         let deadline = |member: Option<u64>, recovery_us: u64| {
             let all = found
@@ -200,7 +206,7 @@ impl Deadlines {
             absences: Vec::new(),
             token_grace_us: 0,
             deletions: Periods::default(),
-            end_us: history.events.last().map_or(0, |event| event.at_us),
+            end_us: timeline.end().at_us,
         }
     }
 
@@ -292,9 +298,9 @@ struct Progress {
 }
 
 impl Progress {
-    fn of(history: &History) -> Progress {
+    fn of(timeline: &Timeline<'_>) -> Progress {
         let (mut progress, mut commits_us) = (Progress::default(), BTreeMap::new());
-        for event in &history.events {
+        for event in &timeline.history.events {
             if let HistoryEventKind::Started { member, .. } = event.what {
                 progress.by_member.entry(member).or_default();
             } else if let HistoryEventKind::Applied(entry) = &event.what {
@@ -305,7 +311,9 @@ impl Progress {
                 progress.add(entry.member, committed_us, event.at_us);
             }
         }
-        let reads = calls::in_order(history).filter(|call| call.op.is_get() && !call.op.is_local());
+        let reads = timeline
+            .calls_in_order()
+            .filter(|call| call.op.is_get() && !call.op.is_local());
         for read in reads.filter(|call| call.reply().is_some()) {
             progress.add(read.member, read.sent_us, read.ended_us);
         }
@@ -366,7 +374,7 @@ mod tests {
             limits.delivery_ms,
             limits.recovery_ms,
         ) = (100, 100, 100, 500);
-        Deadlines::of(&History { header, events })
+        Deadlines::of(&Timeline::of(&History { header, events }))
     }
 
     #[test]

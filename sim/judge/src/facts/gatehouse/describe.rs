@@ -1,6 +1,7 @@
 //! Formats calls and times for violation messages.
 
-use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+use super::run::{ClientCall, ClientCallTable};
+use crate::facts::timeline::HistoryEventNumberAndTime;
 use crate::record::{Op, Outcome, words};
 
 /// The way in which a member mishandled a call. It determines the short summary at the start of the violation message.

@@ -4,12 +4,13 @@
 //! states after it are unknown. A member that skips an entry or applies it twice violates P11.
 
 use super::describe;
-use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+use super::run::{ClientCall, ClientCallTable};
+use crate::facts::timeline::{HistoryEventNumberAndTime, events};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{
-    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op,
-    QUOTA_ALARM_KIND, SnapshotInstalledEvent, words,
+    EntryAppliedEvent, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op, QUOTA_ALARM_KIND,
+    SnapshotInstalledEvent, words,
 };
 use crate::report::findings::CheckFindings;
 use crate::support::dense_map::DenseMap;
@@ -81,11 +82,7 @@ impl<'h> AgreedLog<'h> {
             ..AgreedLog::default()
         };
         let mut members = ApplyOrderChecker::default();
-        for (event, Event { at_us, what }) in history.events.iter().enumerate() {
-            let position = HistoryEventNumberAndTime {
-                event,
-                at_us: *at_us,
-            };
+        for (position, what) in events(history) {
             match what {
                 HistoryEventKind::Applied(applied) => {
                     members.apply(position, applied, findings);

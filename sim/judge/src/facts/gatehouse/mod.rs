@@ -21,70 +21,50 @@ pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
 use deadlines::Deadlines;
 use jwt_keys::JwtKeyTimeline;
 pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
-pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+pub(crate) use run::{ClientCall, ClientCallTable};
 
-use crate::facts::clocks::MemberClocks;
-use crate::record::{History, HistoryEventKind, Op, SimpleTokenSettings};
+pub(crate) use crate::facts::timeline::HistoryEventNumberAndTime;
+use crate::facts::timeline::Timeline;
+use crate::record::{History, Op, SimpleTokenSettings};
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 
-/// A history together with the read-only lookup structures that all checks share.
-///
-/// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
-/// call may have seen, the members' clocks, and the deadlines.
+/// The lookup structures that all rules for Gatehouse's log share.
 #[derive(Debug)]
 pub(crate) struct GatehouseFacts<'h> {
     pub(crate) history: &'h History,
+    pub(crate) timeline: &'h Timeline<'h>,
     pub(crate) run: &'h ClientCallTable<'h>,
     pub(crate) log: AgreedLog<'h>,
     pub(crate) bounds: LogIndexBoundsByCall,
     pub(crate) applied_indices: AppliedIndices,
-    pub(crate) clocks: MemberClocks,
-    pub(crate) deadlines: Deadlines,
+    pub(crate) deadlines: &'h Deadlines,
     /// The election of each term's leader, by term.
     pub(crate) elections: BTreeMap<u64, (u64, HistoryEventNumberAndTime)>,
     pub(crate) jwt_keys: JwtKeyTimeline,
 }
 
 impl<'h> GatehouseFacts<'h> {
-    /// Builds the lookup structures for `history`. Any inconsistency that is found in the history on the way is
+    /// Builds the lookup structures for a history. Any inconsistency that is found in the history on the way is
     /// reported to `findings`.
     pub(crate) fn gather(
-        history: &'h History,
+        timeline: &'h Timeline<'h>,
+        deadlines: &'h Deadlines,
         run: &'h ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) -> GatehouseFacts<'h> {
+        let history = timeline.history;
         let log = AgreedLog::merge(history, run, findings);
         let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
-        let elections = history
-            .events
-            .iter()
-            .enumerate()
-            .filter_map(|(event, it)| match it.what {
-                HistoryEventKind::Role {
-                    member,
-                    term,
-                    leader: true,
-                } => Some((
-                    term,
-                    (
-                        member,
-                        HistoryEventNumberAndTime {
-                            event,
-                            at_us: it.at_us,
-                        },
-                    ),
-                )),
-                _ => None,
-            });
+        let elections = (timeline.elections.iter()).map(|it| (it.term, (it.member, it.at)));
         GatehouseFacts {
             history,
+            timeline,
             run,
             log,
             bounds,
             applied_indices: AppliedIndices::of(history),
-            clocks: MemberClocks::of(&history.events),
-            deadlines: Deadlines::of(history),
+            deadlines,
             elections: elections.collect(),
             jwt_keys: JwtKeyTimeline::of(history),
         }
@@ -97,9 +77,11 @@ impl<'h> GatehouseFacts<'h> {
         let due_us = delivery.due(known_us.max(self.twin_created_us(call)));
         // A stream that its client has left had a connection, unless its member lost power unnoticed.
         let has_survived = || {
-            let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
+            let mut starts = self.timeline.starts.iter();
             call.has_left_watch()
-                && !events.any(|it| matches!(it.what, HistoryEventKind::Started { member, .. } if member == call.member))
+                && !starts.any(|(at, member)| {
+                    *member == call.member && (call.sent..call.ended).contains(&at.event)
+                })
         };
         match delivery.is_calm(call.sent_us, due_us) || has_survived() {
             true => due_us,

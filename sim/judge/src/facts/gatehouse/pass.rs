@@ -3,7 +3,7 @@
 
 use super::{ClientCall, GatehouseFacts};
 use crate::model::{AuthAccounts, ReferenceModel};
-use crate::record::{HistoryEventKind, Op};
+use crate::record::Op;
 use std::collections::BTreeSet;
 
 /// An accepted auth change: its log index and the call that made it.
@@ -135,14 +135,7 @@ impl<'e> RaftLogReplayState<'e> {
 /// Returns the members that the cluster had at the beginning of the history. The method collects every member that was
 /// started or removed at some point. It then leaves out the members that a MemberAdd call added.
 fn initial_members(evidence: &GatehouseFacts<'_>) -> BTreeSet<u64> {
-    let started = evidence
-        .history
-        .events
-        .iter()
-        .filter_map(|event| match event.what {
-            HistoryEventKind::Started { member, .. } => Some(member),
-            _ => None,
-        });
+    let started = evidence.timeline.starts.iter().map(|(_, member)| *member);
     let (mut members, mut added): (BTreeSet<u64>, _) = (started.collect(), BTreeSet::new());
     for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
         match entry.call.map(|call| evidence.run.call(call).op) {

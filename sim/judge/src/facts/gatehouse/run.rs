@@ -1,21 +1,12 @@
 //! Adds to each call its credential, and what the members recorded while they handled it.
 
+use crate::facts::timeline::{HistoryEventNumberAndTime, Timeline, events};
 use crate::model::{Caller, Refusal};
-use crate::record::calls::{self, Call};
-use crate::record::{Event, History, HistoryEventKind, IssuedJwt, Op, Outcome};
+use crate::record::calls::Call;
+use crate::record::{HistoryEventKind, IssuedJwt, Op, Outcome};
 use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
 use std::ops::Deref;
-
-/// Position of an event in the history. Positions are ordered by event number, because several events may have the same
-/// time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct HistoryEventNumberAndTime {
-    /// Index of the event in the history, counted from 0.
-    pub(crate) event: usize,
-    /// Virtual time of the event, in microseconds.
-    pub(crate) at_us: u64,
-}
 
 /// The member that answered a call from its own state, and the log index that this state had.
 #[derive(Clone, Copy, Debug)]
@@ -164,17 +155,12 @@ pub(crate) struct ClientCallTable<'h> {
 const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
 impl<'h> ClientCallTable<'h> {
-    /// Collects the calls of `history`, which must be well formed.
-    pub(crate) fn read(history: &'h History) -> ClientCallTable<'h> {
-        let mut calls = calls::in_order(history).peekable();
+    /// Collects the calls of a well-formed history.
+    pub(crate) fn read(timeline: &Timeline<'h>) -> ClientCallTable<'h> {
+        let mut calls = timeline.calls_in_order().peekable();
         let mut run = ClientCallTable::default();
-        for (number, event) in history.events.iter().enumerate() {
-            let Event { at_us, what } = event;
-            let position = HistoryEventNumberAndTime {
-                event: number,
-                at_us: *at_us,
-            };
-            match calls.next_if(|call| call.sent == number) {
+        for (position, what) in events(timeline.history) {
+            match calls.next_if(|call| call.sent == position.event) {
                 Some(call) => run.invoke(call),
                 None => run.record_event(position, what),
             }

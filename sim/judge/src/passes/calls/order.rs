@@ -24,7 +24,7 @@ const HEADLINE_CALLS_MAX: usize = 3;
 ///
 /// An earlier check has already judged whether the server was right to allow or deny each call. If `decisions` marks a
 /// call as settled by that check, the call's token and permissions are not checked again.
-pub(crate) fn check(
+pub(super) fn check(
     indexed: &CallFacts<'_>,
     decisions: &AuthorisationCheckResults,
     findings: &mut CheckFindings,

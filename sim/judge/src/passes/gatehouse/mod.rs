@@ -1,7 +1,7 @@
-//! Log-based checker: replays the raft log through the reference model, and verifies that the members correctly
-//! accepted or rejected each request.
+//! The rules for a history of simulated Gatehouse.
 //!
-//! The check has three steps:
+//! [`GatehousePass::run`] separates the clusters before and after `--force-new-cluster`, and the calls of the v2 API. Then
+//! [`check_log`] checks the v3 calls of each cluster in three steps:
 //!
 //! 1. [`GatehouseFacts`] merges the members' records into one log, and [`members`] checks that they are consistent.
 //! 2. [`replay`] applies that log to the model and checks every log entry. After each entry, the rules that need the
@@ -22,11 +22,14 @@ mod tests;
 pub(crate) use statistics::{CallCounts, count};
 
 use crate::facts::disturbances::check_faults_are_known;
+use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::gatehouse::{ClientCallTable, GatehouseFacts};
+use crate::facts::timeline::Timeline;
 use crate::finding::RunFinding;
 use crate::passes::replay::view_reads::ReadResponseChecker;
 use crate::passes::replay::{self, serializable_reads};
-use crate::record::History;
+use crate::property::Property;
+use crate::record::{History, validation};
 use crate::report::coverage::RuleCoverage;
 use crate::report::findings::CheckFindings;
 use crate::rules::access::cluster_errors::ClusterErrorChecker;
@@ -36,26 +39,139 @@ use crate::rules::audit::denials::MissingPermissions;
 use crate::rules::errors::rejections::RejectedCallChecker;
 use crate::rules::locks::observers::ElectionObserveRpcChecker;
 use crate::rules::locks::queues::LockQueueChecker;
+use crate::rules::members::recovery::ForceNewClusterRecovery;
 use crate::rules::members::{decision_records, probes, snapshots, stalls};
 use crate::rules::watches::delivery::WatchChecker;
-use crate::rules::{access, audit, errors, keys, leases, locks, members, tokens};
+use crate::rules::{access, audit, errors, keys, leases, locks, members, tokens, v2, workloads};
+use crate::search;
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
-/// verdict, and measurements of how long a revoked permission or token remained usable. `history` must be well formed.
-pub(crate) fn check(
-    history: &History,
+/// The results of the rules that have run so far.
+#[derive(Default)]
+pub(crate) struct GatehousePass {
+    pub(crate) finding: RunFinding,
+    pub(crate) staleness: RevokedAccessStats,
+    pub(crate) coverage: RuleCoverage,
+}
+
+/// A history, or a part of one that is checked on its own.
+struct Part<'h> {
+    timeline: Timeline<'h>,
+    deadlines: Deadlines,
+}
+
+impl Part<'_> {
+    fn of(history: &History) -> Part<'_> {
+        let timeline = Timeline::of(history);
+        let deadlines = Deadlines::of(&timeline);
+        Part {
+            timeline,
+            deadlines,
+        }
+    }
+}
+
+impl GatehousePass {
+    /// Checks `history`. If `searches`, the [search] for an order of the calls cross-checks the verdict.
+    pub(crate) fn run(history: &History, searches: bool) -> GatehousePass {
+        let (mut it, whole) = (GatehousePass::default(), Part::of(history));
+        if !workloads::has_all_calls(&whole.timeline) {
+            it.check_with_recovery(&whole, searches);
+        } else if let Err(defect) = validation::validate_history(history) {
+            it.finding = RunFinding::undecided(Property::History, defect);
+        }
+        let is_checkable = it.finding.is_ok() && !search::is_client_only(history);
+        it.add(|coverage| workloads::check(history, coverage));
+        it.finding = it.finding.or(history.recorded_finding());
+        // A missing answer can be the consequence of any other failure.
+        if is_checkable && it.finding.verdict.kind != VerdictKind::Stuck {
+            let Part {
+                timeline,
+                deadlines,
+            } = &whole;
+            it.add(|coverage| {
+                errors::answers::check(timeline, deadlines, coverage).unwrap_or_default()
+            });
+        }
+        it
+    }
+
+    /// Adds the result of a further check. The check is skipped after a violation.
+    fn add(&mut self, check: impl FnOnce(&mut RuleCoverage) -> RunFinding) {
+        if self.finding.verdict.kind != VerdictKind::Violation {
+            self.finding = std::mem::take(&mut self.finding).or(check(&mut self.coverage));
+        }
+    }
+
+    /// Checks a history that may contain a restart with `--force-new-cluster`.
+    ///
+    /// The events after the restart are checked as a separate history. They must also satisfy property P25 (forced
+    /// recovery): the new cluster keeps every entry that the restarted member had applied, and accepts no token from
+    /// before the restart.
+    fn check_with_recovery(&mut self, whole: &Part<'_>, searches: bool) {
+        let Some(recovery) = ForceNewClusterRecovery::find(&whole.timeline) else {
+            return self.check_with_v2(whole, searches);
+        };
+        if let Some(before) = recovery.former_history() {
+            self.check_with_v2(&Part::of(&before), searches);
+        }
+        // The search for a linearization is left out, because it cannot explain why all tokens became invalid.
+        self.add(|coverage| match recovery.recovered_history() {
+            Ok(after) => check_v3(&Part::of(&after), false, coverage).0,
+            Err(finding) => finding,
+        });
+    }
+
+    /// Checks a history that may contain calls to etcd's v2 API, which are checked on their own.
+    fn check_with_v2(&mut self, part: &Part<'_>, searches: bool) {
+        let (timeline, split) = (&part.timeline, v2::split(&part.timeline, &part.deadlines));
+        let rest = split.as_ref().map(|it| it.rest.as_ref().map(Part::of));
+        if let Some(rest) = rest.as_ref().map_or(Some(part), Option::as_ref) {
+            (self.finding, self.staleness) = check_v3(rest, searches, &mut self.coverage);
+        }
+        if let Some(split) = &split {
+            self.add(|coverage| split.check_v2(coverage));
+        }
+        if self.finding.is_ok() {
+            self.add(|coverage| {
+                access::max_staleness::check(timeline, coverage).unwrap_or_default()
+            });
+        }
+    }
+}
+
+/// A part in which the members have recorded nothing can only be searched for an order of its calls.
+fn check_v3(
+    part: &Part<'_>,
+    searches: bool,
     coverage: &mut RuleCoverage,
 ) -> (RunFinding, RevokedAccessStats) {
-    let run = &ClientCallTable::read(history);
+    let history = part.timeline.history;
+    let verdict = match validation::ensure_checkable(history) {
+        Err(malformed) => malformed,
+        Ok(()) if search::is_client_only(history) => search::check_client_only(history),
+        Ok(()) => {
+            let (mut finding, staleness) = check_log(part, coverage);
+            if searches {
+                finding.verdict = search::cross_check(history, finding.verdict);
+            }
+            return (finding, staleness);
+        }
+    };
+    (verdict.into(), RevokedAccessStats::default())
+}
+
+/// Checks the calls of a well-formed part against the events that the members recorded, such as applied log entries.
+fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (RunFinding, RevokedAccessStats) {
+    let (timeline, history) = (&part.timeline, part.timeline.history);
+    let run = &ClientCallTable::read(timeline);
     let mut findings = CheckFindings::default();
-    let evidence = GatehouseFacts::gather(history, run, &mut findings);
-    let log = &evidence.log;
+    let evidence = GatehouseFacts::gather(timeline, &part.deadlines, run, &mut findings);
     decision_records::check(&evidence, &mut findings);
-    probes::check(history, log, &mut findings);
-    snapshots::check(history, log, &mut findings);
-    stalls::check(history, run, log, &evidence.applied_indices, &mut findings);
+    probes::check(history, &evidence.log, &mut findings);
+    snapshots::check(history, &evidence.log, &mut findings);
+    stalls::check(&evidence, &mut findings);
     let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
     let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
     let mut watches = WatchChecker::of(&evidence);
@@ -112,6 +228,6 @@ pub(crate) fn check(
         let users = BTreeSet::from_iter(users.filter(|user| !user.is_empty()));
         subjects.users = users.into_iter().map(str::to_owned).collect();
     }
-    let unknown_fault = check_faults_are_known(history).unwrap_or_default();
+    let unknown_fault = check_faults_are_known(timeline).unwrap_or_default();
     (unknown_fault.or(finding), staleness)
 }

@@ -1,5 +1,6 @@
 //! Replays the raft log through the reference model. At each index, it compares three things with the model: whether
 //! the members accepted the request, the state that they reported afterwards, and the client's response.
+//! [`view_reads`] and [`serializable_reads`] compare the calls that have no log entry.
 //!
 //! The replay stops at the first request that was wrongly accepted or rejected, because the model and the cluster
 //! diverge there.

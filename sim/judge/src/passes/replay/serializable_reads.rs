@@ -5,9 +5,9 @@
 //! that the member had served before. The reported index is not trusted. If the response matches another permitted
 //! index, the report was wrong and the verdict is `Undecided`. If it matches none, the read is a violation.
 
+use super::replay;
 use crate::facts::gatehouse::{GatehouseFacts, describe};
 use crate::passes::attribution::responses::matches_expected;
-use crate::passes::replay::replay;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 
-use super::{History, HistoryEventKind, StallFault};
+use super::{HistoryEventKind, StallFault};
 use std::fmt::{self, Display, Formatter};
 use template::{Field, captures};
 
@@ -195,10 +195,9 @@ impl<'t> FaultEvent<'t> {
         }
     }
 
-    /// Returns the position of the event that forces a new cluster, and the survivor.
-    pub(crate) fn new_cluster(history: &'t History) -> Option<(usize, u64)> {
-        let mut events = history.events.iter().enumerate();
-        events.find_map(|(position, event)| Some((position, Self::of(&event.what)?.survivor()?)))
+    /// Returns the members that are alone on their side of `links`.
+    pub(crate) fn single_sides(links: &str) -> impl Iterator<Item = u64> {
+        (links.split(' ')).filter_map(|side| side.strip_prefix('n')?.parse().ok())
     }
 }
 

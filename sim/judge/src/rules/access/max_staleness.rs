@@ -2,30 +2,29 @@
 //! the call was sent. The rule covers the v2 API too, and no fault suspends it.
 
 use crate::facts::clocks::drift_bounds;
+use crate::facts::timeline::{Timeline, events};
 use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
-use crate::record::calls::{self, Call};
-use crate::record::{History, HistoryEventKind, Op, Outcome};
+use crate::record::calls::Call;
+use crate::record::{HistoryEventKind, Op, Outcome};
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
 
 /// Returns the first violation.
-pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+    let history = timeline.history;
     let bound_ms = history.header.limits?.max_staleness_ms?;
     let bound_us = drift_bounds(u128::from(bound_ms) * 1_000, history.header.tokens).1;
     let (mut commits_us, mut served) = (BTreeMap::new(), BTreeMap::new());
-    for event in &history.events {
-        match &event.what {
-            HistoryEventKind::Applied(entry) => {
-                _ = commits_us.entry(entry.index).or_insert(event.at_us)
-            }
-            HistoryEventKind::Served { call, index, .. } => {
-                _ = served.entry(*call).or_insert(*index)
-            }
-            _ => {}
+    for (at, what) in events(history) {
+        if let HistoryEventKind::Applied(entry) = what {
+            commits_us.entry(entry.index).or_insert(at.at_us);
         }
     }
-    calls::in_order(history).filter(is_decided_alone).find_map(|call| {
+    for (call, index) in &timeline.served {
+        served.entry(*call).or_insert(*index);
+    }
+    timeline.calls_in_order().filter(is_decided_alone).find_map(|call| {
         let index = *served.get(&call.number)?;
         coverage.count(Rule::Staleness, true);
         let (missed, committed_us) = commits_us.range(index.checked_add(1)?..).next()?;

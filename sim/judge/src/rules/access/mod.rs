@@ -1,7 +1,7 @@
 //! Rules for permissions: which calls a server may allow, and which it may deny.
 //!
 //! - **Simulated Gatehouse** records the state in which it decided a call, so the decision is compared with the model
-//!   together with the response: in [`replay`](super::replay), [`view_reads`](super::keys::view_reads) and
+//!   together with the response: in [`replay`](crate::passes::replay) and
 //!   [`rejections`](super::errors::rejections). [`max_staleness`], [`staleness`] and [`running_backups`]
 //!   check how soon a revocation acts, and [`cluster_errors`] who may learn of the members' health.
 //! - **Real clusters and simulated etcd** do not record that state. [`calls_decisions`] accepts a decision that is right in

@@ -7,7 +7,7 @@ use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;
-use crate::record::{HistoryEventKind, Op, Outcome};
+use crate::record::{Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
@@ -32,10 +32,8 @@ struct RunningBackup {
 impl RunningBackupChecker {
     pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> RunningBackupChecker {
         let mut decisions: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-        for event in &evidence.history.events {
-            if let HistoryEventKind::Served { call, index, .. } = event.what
-                && let Some(Op::Snapshot {}) = evidence.run.calls.get(&call).map(|call| call.op)
-            {
+        for &(call, index) in &evidence.timeline.served {
+            if let Some(Op::Snapshot {}) = evidence.run.calls.get(&call).map(|call| call.op) {
                 decisions.entry(call).or_default().push(index);
             }
         }

@@ -5,7 +5,6 @@
 
 use crate::facts::gatehouse::{GatehouseFacts, describe, log_position};
 use crate::property::Property;
-use crate::record::{Event, HistoryEventKind};
 use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
@@ -57,8 +56,6 @@ pub(crate) fn measure(
         return staleness;
     }
     let answered = acknowledged_indices(evidence);
-    let mut events = evidence.history.events.iter();
-    let healed = events.find(|e| e.what == HistoryEventKind::Healed);
     for ReadAfterRevocation {
         call,
         revoked_at: since,
@@ -75,10 +72,10 @@ pub(crate) fn measure(
             .max_ms
             .max(sent_us.saturating_sub(revoked_us) / 1000);
         staleness.max_entries = staleness.max_entries.max(entries.saturating_sub(*since));
-        let Some(healed) = healed.filter(|healed| healed.at_us <= sent_us) else {
+        let Some(healed_us) = evidence.timeline.healed_us.filter(|it| *it <= sent_us) else {
             continue;
         };
-        let lasted_us = sent_us.saturating_sub(healed.at_us.max(revoked_us));
+        let lasted_us = sent_us.saturating_sub(healed_us.max(revoked_us));
         if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.known_outcome()) {
             let sentence = format!(
                 "{} was allowed by a stale state from before the revocation at index {since}, although there had \
@@ -103,17 +100,15 @@ pub(crate) fn measure(
 /// earlier responses did.
 fn acknowledged_indices(evidence: &GatehouseFacts<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
-    for Event { at_us, what } in &evidence.history.events {
-        let HistoryEventKind::Return { call, .. } = what else {
-            continue;
-        };
-        let call = evidence.run.call(*call);
+    let mut calls = Vec::from_iter(evidence.run.calls.values());
+    calls.sort_by_key(|call| call.ended);
+    for call in calls {
         let position = call
             .known_outcome()
             .and_then(|_| log_position(call, &evidence.log));
         let index = position.map_or(0, |position| position.index);
         if answered.last().map_or(0, |(_, last)| *last) < index {
-            answered.push((*at_us, index));
+            answered.push((call.ended_us, index));
         }
     }
     answered

@@ -27,7 +27,7 @@ pub(crate) fn check(
     ended_streams: &BTreeSet<u64>,
     findings: &mut CheckFindings,
 ) {
-    for (member, records) in CallRecords::by_member(evidence.history) {
+    for (member, records) in CallRecords::by_member(evidence.timeline) {
         let mut expected = Vec::new();
         for (number, reception, outcome) in records.due_calls() {
             let call = evidence.run.call(number);

@@ -9,9 +9,10 @@
 
 use super::targets::user_and_role;
 use crate::facts::gatehouse::{AgreedLogEntry, GatehouseFacts};
+use crate::facts::timeline::{Timeline, events};
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{Event, FaultEvent, HistoryEventKind};
+use crate::record::HistoryEventKind;
 use crate::report::findings::CheckFindings;
 use crate::rules::audit::records::WRITE_DELAY_US;
 use serde::Deserialize;
@@ -104,14 +105,11 @@ impl MemberAuditEvents<'_> {
 
 /// Checks each audit log that the history contains against the raft log entries that its member applied.
 pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
-    let events = &evidence.history.events;
-    if !events
-        .iter()
-        .any(|event| matches!(event.what, HistoryEventKind::AuditLog { .. }))
+    if !events(evidence.history).any(|(_, what)| matches!(what, HistoryEventKind::AuditLog { .. }))
     {
         return;
     }
-    let members = events_by_member(events);
+    let members = events_by_member(evidence.timeline);
     let changes = auth_changes(evidence, &members);
     for (member, events) in members {
         let Some((event, read_us)) = events.read else {
@@ -130,24 +128,24 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
     }
 }
 
-fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
+fn events_by_member<'h>(timeline: &Timeline<'h>) -> BTreeMap<u64, MemberAuditEvents<'h>> {
     let mut members: BTreeMap<u64, MemberAuditEvents<'_>> = BTreeMap::new();
-    for (event, Event { at_us, what }) in events.iter().enumerate() {
+    for (at, what) in events(timeline.history) {
         match what {
             HistoryEventKind::Started { member, index } => {
                 let member = members.entry(*member).or_default();
-                member.restart(*index, *at_us);
+                member.restart(*index, at.at_us);
             }
             HistoryEventKind::Applied(applied) => {
                 let member = members.entry(applied.member).or_default();
-                member.advance(applied.index, false, *at_us);
+                member.advance(applied.index, false, at.at_us);
             }
             HistoryEventKind::Installed(installed) => {
                 let member = members.entry(installed.member).or_default();
-                member.advance(installed.index, true, *at_us);
+                member.advance(installed.index, true, at.at_us);
             }
-            HistoryEventKind::Fault { what } => {
-                let fault = FaultEvent::parse(what);
+            HistoryEventKind::Fault { .. } => {
+                let fault = timeline.faults[&at.event];
                 // After `--force-new-cluster`, the history omits what the member applied once the old cluster's log had
                 // diverged. A higher applied index at its next start therefore does not prove that it installed a
                 // snapshot.
@@ -171,7 +169,7 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
             HistoryEventKind::AuditLog { member, lines } => {
                 let member = members.entry(*member).or_default();
                 member.lines.extend(lines.iter().map(String::as_str));
-                member.read = Some((event, *at_us));
+                member.read = Some((at.event, at.at_us));
             }
             _ => {}
         }

@@ -3,7 +3,8 @@
 //! The checks of the v3 and the v2 API say which records a call needs. A record has no call number, so any record with
 //! the right contents will do, but each record counts for one call only.
 
-use crate::record::{FaultEvent, History, HistoryEventKind, Outcome};
+use crate::facts::timeline::Timeline;
+use crate::record::{HistoryEventKind, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -161,11 +162,11 @@ pub(crate) struct CallRecords<'h> {
 }
 
 impl<'h> CallRecords<'h> {
-    /// Returns the records of each member whose audit log is in `history`.
-    pub(crate) fn by_member(history: &'h History) -> BTreeMap<u64, CallRecords<'h>> {
+    /// Returns the records of each member whose audit log is in the history.
+    pub(crate) fn by_member(timeline: &Timeline<'h>) -> BTreeMap<u64, CallRecords<'h>> {
         let mut members: BTreeMap<u64, CallRecords<'h>> = BTreeMap::new();
         let mut faults_us = Vec::new();
-        for (number, event) in history.events.iter().enumerate() {
+        for (number, event) in timeline.history.events.iter().enumerate() {
             match &event.what {
                 HistoryEventKind::Started { member, .. } => {
                     members.entry(*member).or_default().restart(&faults_us);
@@ -192,9 +193,9 @@ impl<'h> CallRecords<'h> {
                         call.returned = Some((event.at_us, outcome));
                     }
                 }
-                HistoryEventKind::Fault { what } => {
+                HistoryEventKind::Fault { .. } => {
                     faults_us.push(event.at_us);
-                    if let Some(member) = FaultEvent::parse(what).member_with_disk_fault() {
+                    if let Some(member) = timeline.faults[&number].member_with_disk_fault() {
                         members.entry(member).or_default().has_had_disk_fault = true;
                     }
                 }

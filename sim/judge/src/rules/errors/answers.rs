@@ -2,13 +2,14 @@
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::gatehouse::deadlines::Deadlines;
+use crate::facts::timeline::{Timeline, events};
 use crate::finding::RunFinding;
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES};
 use crate::property::Property;
-use crate::record::calls::{self, Call, notes};
+use crate::record::calls::{Call, notes};
 use crate::record::operations::is_membership_change;
-use crate::record::{History, HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
+use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
 
@@ -20,26 +21,31 @@ const REQUEST_TIMEOUT_MS: u64 = 5_000;
 const V2_AUTH_FAILURE: &str = "500 Internal Server Error: Internal Server Error";
 
 /// Returns the first violation. A history without time limits has none.
-pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+pub(crate) fn check(
+    timeline: &Timeline<'_>,
+    deadlines: &Deadlines,
+    coverage: &mut RuleCoverage,
+) -> Option<RunFinding> {
+    let history = timeline.history;
     let (tokens, limits) = (history.header.tokens, history.header.limits?);
     let request_timeout_us = u128::from(request_timeout_ms(limits)) * 1_000;
     let mut checker = AnswerChecker {
         limits,
-        hashing: calls::in_order(history).filter(has_password).collect(),
-        deadlines: Deadlines::of(history),
+        hashing: timeline.calls_in_order().filter(has_password).collect(),
+        deadlines,
         has_old_versions: !history.header.versions.is_empty(),
-        has_alarms: history.events.iter().any(|it| is_alarm(&it.what)),
+        has_alarms: events(history).any(|(_, what)| is_alarm(what)),
         request_timeout_min_us: drift_bounds(request_timeout_us, tokens).0,
         last_sent_us: BTreeMap::new(),
         token_ttl_us: tokens.ttl_ms.saturating_mul(1_000),
         token_uses_us: BTreeMap::new(),
     };
-    for call in calls::in_order(history).filter(|call| !call.is_lock_step()) {
-        let end_us = call.ended_us.min(checker.deadlines.end_us);
-        let rule = match checker
-            .deadlines
-            .has_fault(call.member, call.sent_us, end_us)
-        {
+    for call in timeline
+        .calls_in_order()
+        .filter(|call| !call.is_lock_step())
+    {
+        let end_us = call.ended_us.min(deadlines.end_us);
+        let rule = match deadlines.has_fault(call.member, call.sent_us, end_us) {
             true => Rule::AnswerDuringFault,
             false => Rule::Answer,
         };
@@ -66,7 +72,7 @@ pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<Ru
 }
 
 struct AnswerChecker<'h> {
-    deadlines: Deadlines,
+    deadlines: &'h Deadlines,
     limits: TimeLimits,
     hashing: Vec<Call<'h>>,
     has_old_versions: bool,

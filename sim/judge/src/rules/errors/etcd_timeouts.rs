@@ -77,8 +77,7 @@ fn may_stay_unanswered(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, call: &Ca
         // The caller must have had its turn for as long as a response may take.
         Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => {
             let since_us = call.ended_us.saturating_sub(log.stability.response_us);
-            let events = &indexed.history.events;
-            let since = events.partition_point(|event| event.at_us < since_us);
+            let since = indexed.timeline.event_at(since_us);
             let key = place_key(name, *lease);
             log.states_during(during(since)).iter().any(|state| {
                 let holder = state.model.keys().holder(name);

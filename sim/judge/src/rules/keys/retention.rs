@@ -179,7 +179,6 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         let commit = &self.pass.evidence.deadlines.commit;
         // The margin applies twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(commit.margin_us);
-        let history = self.pass.evidence.history;
         self.written.iter().find_map(|(revision, entry)| {
             let due = revision.checked_sub(count).filter(|due| *due > 0)?;
             let due_us = commit.due_after(entry.first_applied.at_us, length_us);
@@ -193,7 +192,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 return None;
             }
             let detected_at = HistoryEventNumberAndTime {
-                event: history.events.partition_point(|event| event.at_us < due_us),
+                event: self.pass.evidence.timeline.event_at(due_us),
                 at_us: due_us,
             };
             let kept = match retention {

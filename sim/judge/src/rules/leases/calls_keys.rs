@@ -15,7 +15,7 @@ use crate::text::Text;
 /// Only calls that use leases are examined. An example is a LeaseGrant whose lease may have expired during the history,
 /// because clients cannot see when a lease expires.
 pub(crate) fn find_uncheckable<'h>(indexed: &CallFacts<'h>) -> Option<(Call<'h>, &'static str)> {
-    let end_us = indexed.end_us();
+    let end_us = indexed.timeline.end().at_us;
     for call in indexed.calls.values().filter(|call| !call.is_refused()) {
         if let Op::LeaseGrant { ttl, .. } = call.op
             && u64::try_from(*ttl).unwrap_or(0) <= (end_us - call.sent_us) / 1_000_000

@@ -28,7 +28,7 @@ pub(super) fn check(
         Some(end) => (end.first_applied.event, end.first_applied.at_us),
         // An entry that was not replayed may have removed the lease.
         None if pass.stop_index <= evidence.log.end => return,
-        None => (evidence.history.events.len(), evidence.deadlines.end_us),
+        None => (evidence.timeline.end().event + 1, evidence.deadlines.end_us),
     };
     let (renewed_us, due_us) = (
         lease.start.first_applied.at_us,

@@ -2,7 +2,7 @@
 //!
 //! - **Simulated Gatehouse** logs grants, renewals and expiries. [`expiry`] checks the time of each expiry against these
 //!   entries, and [`ttls`] the times in responses. Their other fields are compared with the model, in
-//!   [`replay`](super::replay) and [`keys`](super::keys).
+//!   [`replay`](crate::passes::replay).
 //! - **Simulated etcd** does not log renewals. [`etcd_lifetimes`] bounds their times by the clients' calls, and checks the
 //!   expiries and what lease calls report.
 //! - **Real clusters** record no expiries, so a history in which a lease may have expired is undecided. [`calls_keys`]

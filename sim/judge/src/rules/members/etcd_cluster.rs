@@ -9,7 +9,7 @@ use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{ClusterReport, FaultEvent, HistoryEventKind, Op, ReportedStatus};
+use crate::record::{ClusterReport, Op, ReportedStatus};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeSet;
@@ -34,10 +34,8 @@ pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &m
             add(call, "rejected", checked.wrong_rejection());
         }
     }
-    for event in &indexed.history.events {
-        if let HistoryEventKind::Reported { call, cluster } = &event.what
-            && let Some(call) = indexed.calls.get(call).filter(|it| it.reply().is_some())
-        {
+    for (call, cluster) in &indexed.timeline.cluster_reports {
+        if let Some(call) = indexed.calls.get(call).filter(|it| it.reply().is_some()) {
             let checked = ClusterCall { indexed, log, call };
             if is_membership_change(call.op) || matches!(call.op, Op::MemberList { .. }) {
                 add(call, "list", checked.wrong_members(cluster));
@@ -97,18 +95,11 @@ impl ClusterCall<'_, '_, '_> {
 
     /// Returns the term and the winner of each election before the response. A forced new cluster can repeat terms.
     fn elections(&self) -> impl Iterator<Item = (u64, u64)> {
-        let history = self.indexed.history;
-        let forced = FaultEvent::new_cluster(history).filter(|(event, _)| *event < self.call.ended);
-        let events = history.events.iter().take(self.call.ended);
-        let events = events.skip(forced.map_or(0, |(event, _)| event));
-        events.filter_map(|event| match event.what {
-            HistoryEventKind::Role {
-                member,
-                term,
-                leader,
-            } => leader.then_some((term, member)),
-            _ => None,
-        })
+        let (timeline, ended) = (self.indexed.timeline, self.call.ended);
+        let forced = timeline.new_cluster().filter(|(event, _)| *event < ended);
+        let events = forced.map_or(0, |(event, _)| event)..ended;
+        let elections = (timeline.elections.iter()).filter(move |it| events.contains(&it.at.event));
+        elections.map(|it| (it.term, it.member))
     }
 
     /// Returns the term and its leader, if the cluster has been stable for so long that the called member must know them.

@@ -5,16 +5,15 @@
 
 use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
-use crate::record::{HistoryEventKind, Op};
+use crate::record::Op;
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 
 pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let mut first_hashes = BTreeMap::new();
-    for event in &indexed.history.events {
-        if let HistoryEventKind::Reported { call, cluster } = &event.what
-            && let Some(hash) = cluster.hash
+    for (call, cluster) in &indexed.timeline.cluster_reports {
+        if let Some(hash) = cluster.hash
             && let Some(call) = indexed.calls.get(call)
             && let Some(reply) = call.reply()
         {

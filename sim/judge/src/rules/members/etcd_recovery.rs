@@ -3,14 +3,15 @@
 //! The new cluster keeps the entries that the survivor had stored as committed, and loses the others, even if they were
 //! acknowledged. In its history, the calls that may have seen a lost entry never return.
 
-use crate::facts::calls::call_facts::CallFacts;
-use crate::record::{Event, FaultEvent, History, HistoryEventKind, calls};
+use crate::facts::etcd::ReplayedLog;
+use crate::facts::timeline::Timeline;
+use crate::record::{Event, History, HistoryEventKind};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeSet;
 
 pub(crate) struct ForcedCluster<'h> {
-    history: &'h History,
+    timeline: &'h Timeline<'h>,
     /// Position of the event that stopped the former cluster.
     stopped: usize,
     survivor: u64,
@@ -26,16 +27,15 @@ fn committed_index(event: &Event) -> Option<u64> {
 }
 
 impl<'h> ForcedCluster<'h> {
-    /// Returns `None` unless `history` has etcd's log and a forced new cluster.
-    pub(crate) fn find(history: &'h History) -> Option<Self> {
-        let (stopped, survivor) = history
-            .header
-            .timing
-            .and(FaultEvent::new_cluster(history))?;
-        let first = history.events[stopped..].iter().find_map(committed_index);
+    /// Returns `None` unless the history has a forced new cluster.
+    pub(crate) fn find(timeline: &'h Timeline<'h>) -> Option<Self> {
+        let (stopped, survivor) = timeline.new_cluster()?;
+        let first = timeline.history.events[stopped..]
+            .iter()
+            .find_map(committed_index);
         let shared = first.map_or(u64::MAX, |first| first - 1);
         Some(ForcedCluster {
-            history,
+            timeline,
             stopped,
             survivor,
             shared,
@@ -43,14 +43,14 @@ impl<'h> ForcedCluster<'h> {
     }
 
     pub(crate) fn former_history(&self) -> History {
-        self.history.before(self.stopped)
+        self.timeline.history.before(self.stopped)
     }
 
     pub(crate) fn new_history(&self) -> History {
-        let events = &self.history.events;
+        let events = &self.timeline.history.events;
         let is_lost = |event: &Event| committed_index(event) > Some(self.shared);
         let first_lost = events[..self.stopped].iter().position(is_lost);
-        let open = calls::in_order(self.history).filter(|call| {
+        let open = self.timeline.calls.values().filter(|call| {
             call.sent < self.stopped && call.ended > first_lost.unwrap_or(self.stopped)
         });
         let open: BTreeSet<u64> = open.map(|call| call.number).collect();
@@ -73,16 +73,19 @@ impl<'h> ForcedCluster<'h> {
             event
         });
         History {
-            header: self.history.header.clone(),
+            header: self.timeline.history.header.clone(),
             events: kept.collect(),
         }
     }
 
     /// Checks that the survivor has kept what it had stored as committed. It stores its commit index with the next entry.
-    pub(crate) fn check_kept(&self, former: &CallFacts<'_>, findings: &mut CheckFindings) {
-        let (Some(log), survivor) = (&former.log, self.survivor) else {
-            return;
-        };
+    pub(crate) fn check_kept(
+        &self,
+        former: &Timeline<'_>,
+        log: &ReplayedLog<'_>,
+        findings: &mut CheckFindings,
+    ) {
+        let survivor = self.survivor;
         let is_lost = |index: usize| index as u64 > self.shared;
         let applied = |event: usize| log.members.applied_before(survivor, event);
         let later = former.calls.values().find(|call| {

@@ -7,12 +7,12 @@
 //! The module also checks the transition. The new log must hold every entry that the survivor had applied, and no token
 //! of the former cluster may be valid in the new cluster.
 
+use crate::facts::timeline::Timeline;
 use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::words::{describe_op, seconds};
 use crate::record::{
-    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, FaultEvent, History, HistoryEventKind,
-    IssuedJwt, Outcome,
+    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, IssuedJwt, Outcome,
 };
 use crate::rules::v2;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// also identifies that member and the event that stopped the cluster.
 pub(crate) struct ForceNewClusterRecovery<'h> {
     history: &'h History,
+    has_v2_calls: bool,
     /// Index, in `history.events`, of the fault event that stopped the cluster for the `--force-new-cluster` restart.
     stopped_at: usize,
     /// Number of the member that was restarted with `--force-new-cluster`.
@@ -42,11 +43,12 @@ struct ForceNewClusterRestart<'h> {
 }
 
 impl<'h> ForceNewClusterRecovery<'h> {
-    /// Finds the `--force-new-cluster` recovery in `history`. Returns `None` if the history has none.
-    pub(crate) fn find(history: &'h History) -> Option<ForceNewClusterRecovery<'h>> {
-        let (stopped_at, survivor) = FaultEvent::new_cluster(history)?;
+    /// Finds the `--force-new-cluster` recovery in a history. Returns `None` if it has none.
+    pub(crate) fn find(timeline: &Timeline<'h>) -> Option<ForceNewClusterRecovery<'h>> {
+        let (stopped_at, survivor) = timeline.new_cluster()?;
         Some(ForceNewClusterRecovery {
-            history,
+            history: timeline.history,
+            has_v2_calls: v2::has_calls(timeline),
             stopped_at,
             survivor,
         })
@@ -72,7 +74,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// member had applied, it accepted a token from before the recovery, or it reused an auth revision. Returns
     /// `Undecided` if the new cluster cannot be checked.
     pub(crate) fn recovered_history(&self) -> Result<History, RunFinding> {
-        if v2::split(self.history).is_some() {
+        if self.has_v2_calls {
             return Err(RunFinding::undecided(
                 Property::History,
                 "cannot check v2 calls in a history that uses `--force-new-cluster`".to_owned(),

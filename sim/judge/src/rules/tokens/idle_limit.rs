@@ -5,7 +5,6 @@
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts};
-use crate::record::HistoryEventKind;
 use std::collections::BTreeSet;
 
 /// The time from a member's start until it has applied a new entry, and so has been in contact with a peer.
@@ -24,25 +23,21 @@ pub(super) struct IdleLimit<'e> {
 
 impl<'e> IdleLimit<'e> {
     pub(super) fn of(evidence: &'e GatehouseFacts<'e>) -> IdleLimit<'e> {
-        let events = evidence.history.events.iter().enumerate();
-        let starts = Vec::from_iter(events.filter_map(|(event, it)| {
-            let HistoryEventKind::Started { member, .. } = it.what else {
-                return None;
-            };
+        let starts = Vec::from_iter(evidence.timeline.starts.iter().map(|&(at, member)| {
             let new = evidence
                 .log
                 .entries()
-                .find(|entry| entry.first_applied.event > event);
+                .find(|entry| entry.first_applied.event > at.event);
             let contact = new.and_then(|new| {
                 evidence
                     .applied_indices
-                    .first_reaching(member, new.applied.index, event)
+                    .first_reaching(member, new.applied.index, at.event)
             });
-            Some(Start {
+            Start {
                 member,
-                at_us: it.at_us,
+                at_us: at.at_us,
                 contact_us: contact.map_or(u64::MAX, |it| it.at_us),
-            })
+            }
         }));
         let rules = evidence.token_rules();
         IdleLimit {

@@ -36,6 +36,7 @@ fn time_past_expiry_us(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> 
     let until_us = (evidence.log.handled_by(call)).map_or(u64::MAX, |end| end.at_us);
     let sent_us = evidence.token_presented_at(call).at_us;
     let (earliest, latest) = evidence
+        .timeline
         .clocks
         .reading_range(call.member, sent_us, until_us);
     Some((
@@ -74,7 +75,7 @@ fn check_use(pass: &RaftLogReplayState<'_>, used: TokenUse) -> Option<PropertyVi
     let detected_at = entry.map(|entry| entry.first_applied);
     let detected_at = detected_at.or(call.returned().map(|(end, _)| end))?;
     let sent_us = pass.evidence.token_presented_at(call).at_us;
-    let clocks = &pass.evidence.clocks;
+    let clocks = &pass.evidence.timeline.clocks;
     let (earliest, _) = clocks.reading_range(call.member, sent_us, detected_at.at_us.max(sent_us));
     if earliest < signed.expires_us.saturating_add(ROUNDING_US) {
         return None;
@@ -107,9 +108,11 @@ fn check_issued_ttl(
     let rules = rules.filter(|_| matches!(login.op, Op::Login { .. }))?;
     let ttl_us = i64::try_from(rules.ttl_s).unwrap_or(i64::MAX);
     let ttl_us = ttl_us.saturating_mul(SECOND_US);
-    let (earliest, latest) = evidence
-        .clocks
-        .reading_range(login.member, login.sent_us, end.at_us);
+    let (earliest, latest) =
+        evidence
+            .timeline
+            .clocks
+            .reading_range(login.member, login.sent_us, end.at_us);
     let least = earliest.saturating_add(ttl_us) - SECOND_US - ROUNDING_US;
     let most = latest.saturating_add(ttl_us).saturating_add(ROUNDING_US);
     let property = match signed.expires_us {

@@ -13,7 +13,7 @@ use crate::facts::gatehouse::{
 };
 use crate::model::{IssuedToken, TokenInvalidationCause};
 use crate::property::Property;
-use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
+use crate::record::{RefreshedOrExpiredToken, SimpleTokenSettings};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
@@ -147,10 +147,7 @@ impl TokenTimeline<'_> {
             }
         }
         // After the faults are healed, the liveness check logs in, and makes calls that the history does not record.
-        let events = &evidence.history.events;
-        let healed = events
-            .iter()
-            .find(|event| event.what == HistoryEventKind::Healed);
+        let healed_us = evidence.timeline.healed_us;
         for (login, times) in &self.refreshes {
             let periods = periods.get(login).map_or(&[][..], Vec::as_slice);
             let is_unused = |at_us: &&u64| {
@@ -159,10 +156,10 @@ impl TokenTimeline<'_> {
                     .any(|(from_us, to_us)| (from_us..=to_us).contains(at_us))
             };
             // The first time is that of the login.
-            if healed.is_none_or(|healed| times[0] < healed.at_us)
+            if healed_us.is_none_or(|healed_us| times[0] < healed_us)
                 && let Some(&at_us) = times[1..].iter().find(is_unused)
             {
-                let event = events.partition_point(|event| event.at_us < at_us);
+                let event = evidence.timeline.event_at(at_us);
                 let sentence = format!(
                     "the token from login call {login} was refreshed at {}, although no call had recently presented it; \
                      only a use may extend the lifetime of a token",

@@ -1,5 +1,5 @@
 //! Rules for the validity of tokens over time. They apply to simulated Gatehouse, whose log records the refreshes and the
-//! expiry of each simple token. [`replay`](super::replay) checks the logins.
+//! expiry of each simple token. [`replay`](crate::passes::replay) checks the logins.
 //!
 //! [`lifetimes`], [`idle_limit`] and [`traffic`] check simple tokens.
 //! [`jwt_expiry`], [`key_rotation`] and [`provider_expiry`] check JWTs.

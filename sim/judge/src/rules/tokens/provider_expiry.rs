@@ -87,7 +87,7 @@ impl<'e> RunningCall<'e> {
     /// Returns for how many milliseconds the token had expired at least, if it was expired from `from_us` to the end of
     /// the call.
     fn expired_ms(&self, from_us: u64) -> Option<i64> {
-        let clocks = &self.evidence.clocks;
+        let clocks = &self.evidence.timeline.clocks;
         let (earliest, _) =
             clocks.reading_range(self.call.member, from_us, self.end_us.max(from_us));
         let expired_us = earliest.saturating_sub(self.token.expires_us);

@@ -5,7 +5,7 @@ use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{HistoryEventKind, Op};
+use crate::record::Op;
 use crate::report::findings::CheckFindings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -55,12 +55,8 @@ fn check_refresh_rate(
     // A fast clock shortens the quarter.
     let drift_us = (eighth_us / 1000).saturating_mul(2 * rules.drift_ppm.min(1_000_000)) / 1000;
     let least_us = eighth_us.saturating_sub(drift_us);
-    let events = &pass.evidence.history.events;
     // After the faults are healed, the liveness check uses tokens in calls that the history does not record.
-    let mut healed = events
-        .iter()
-        .filter(|event| event.what == HistoryEventKind::Healed);
-    let until_us = healed.next().map_or(u64::MAX, |event| event.at_us);
+    let until_us = pass.evidence.timeline.healed_us.unwrap_or(u64::MAX);
     let mut receivers: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
     for call in pass.evidence.run.calls.values() {
         if let Some(login) = call.token {
@@ -92,7 +88,7 @@ fn check_refresh_rate(
                 last_us.saturating_sub(first_us) / 1000,
                 members.len()
             );
-            let event = events.partition_point(|event| event.at_us < last_us);
+            let event = pass.evidence.timeline.event_at(last_us);
             findings.violation(event, Property::P17, &sentence, vec![login]);
             break;
         }

@@ -2,11 +2,10 @@
 //! describes a call that can have caused it (property P24).
 
 use super::call::{V2Response, answer, is_unsent};
+use crate::facts::timeline::Timeline;
 use crate::record::calls::{Call, notes::V2_NO_VALUE};
 use crate::record::words::describe_op;
-use crate::record::{
-    History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall, calls,
-};
+use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall};
 use crate::rules::audit::records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
 use crate::verdict::Verdict;
 use serde::Deserialize;
@@ -14,28 +13,27 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the first violation in the audit records of the v2 calls.
-pub(super) fn check(history: &History) -> Option<Verdict> {
-    check_callers(history)
-        .or_else(|| check_calls(history))
-        .or_else(|| check_changes(history))
-        .or_else(|| check_changes_are_recorded(history))
+pub(super) fn check(timeline: &Timeline<'_>) -> Option<Verdict> {
+    check_callers(timeline.history)
+        .or_else(|| check_calls(timeline))
+        .or_else(|| check_changes(timeline))
+        .or_else(|| check_changes_are_recorded(timeline))
 }
 
-fn check_calls(history: &History) -> Option<Verdict> {
-    let sent = calls::read(history);
-    CallRecords::by_member(history)
+fn check_calls(timeline: &Timeline<'_>) -> Option<Verdict> {
+    CallRecords::by_member(timeline)
         .iter()
         .find_map(|(member, records)| {
             let calls = records.due_calls();
             let expected = calls.flat_map(|(call, reception, outcome)| {
-                expected_records(call, sent[&call].op, reception, outcome)
+                expected_records(call, timeline.calls[&call].op, reception, outcome)
             });
             let expected: Vec<ExpectedRecord> = expected.collect();
             let missing = records.first_missing(&expected)?;
             let sentence = format!(
                 "the audit log of n{member} has no record of call {} ({}) with {}",
                 missing.call,
-                describe_op(sent[&missing.call].op),
+                describe_op(timeline.calls[&missing.call].op),
                 missing.describe()
             );
             Some(Verdict::violation("P24", sentence, vec![missing.call]))
@@ -192,14 +190,14 @@ fn check_callers(history: &History) -> Option<Verdict> {
 
 /// Returns a violation if a `change` record has a call, target or caller that no running v2 call had when its entry was
 /// first applied. A history does not say which call proposed a v2 entry.
-fn check_changes(history: &History) -> Option<Verdict> {
+fn check_changes(timeline: &Timeline<'_>) -> Option<Verdict> {
     let may_take_effect = |call: &Call<'_>| {
         call.outcome
             .is_none_or(|it| !is_unsent(it) && answer(it).is_none_or(|it| it == V2Response::Done))
     };
-    let sent = Vec::from_iter(calls::in_order(history).filter(may_take_effect));
+    let sent = Vec::from_iter(timeline.calls_in_order().filter(may_take_effect));
     let (mut first_applied, mut certificates) = (BTreeMap::new(), BTreeMap::new());
-    for (number, event) in history.events.iter().enumerate() {
+    for (number, event) in timeline.history.events.iter().enumerate() {
         match &event.what {
             HistoryEventKind::Applied(applied) if applied.kind == "v2" => {
                 first_applied.entry(applied.index).or_insert(number);
@@ -224,7 +222,8 @@ fn check_changes(history: &History) -> Option<Verdict> {
                     let is_cause = |call: &Call<'_>| {
                         let certificate = certificates.get(call.client).copied();
                         let is_auth_on = is_auth_on(&sent, call.sent, at);
-                        (!history.header.logs_v2_callers || record["credential"] != "unknown")
+                        (!timeline.history.header.logs_v2_callers
+                            || record["credential"] != "unknown")
                             && describes(&record, call.op, certificate, is_auth_on)
                     };
                     if !running.clone().any(is_cause) {
@@ -259,8 +258,8 @@ fn check_changes(history: &History) -> Option<Verdict> {
 
 /// Returns a violation if a member has acknowledged a change of users or roles, but has no `change` record of it. The rule for
 /// the raft log then demands that record of the other members.
-fn check_changes_are_recorded(history: &History) -> Option<Verdict> {
-    let sent = calls::read(history);
+fn check_changes_are_recorded(timeline: &Timeline<'_>) -> Option<Verdict> {
+    let (history, sent) = (timeline.history, &timeline.calls);
     let is_recorded = |records: &CallRecords<'_>, call: &Call<'_>| {
         let Some((_, (name, AuditLevel::Auth, _))) = user_and_request(call.op) else {
             return true;
@@ -273,7 +272,7 @@ fn check_changes_are_recorded(history: &History) -> Option<Verdict> {
             _ => false,
         })
     };
-    CallRecords::by_member(history)
+    CallRecords::by_member(timeline)
         .iter()
         .find_map(|(member, records)| {
             let (call, ..) = records.due_calls().find(|(call, reception, outcome)| {

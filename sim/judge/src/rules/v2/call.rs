@@ -2,8 +2,9 @@
 
 use super::request::V2Request;
 use crate::facts::gatehouse::deadlines::Deadlines;
-use crate::record::calls::{self, Call, notes::V2_NO_VALUE};
-use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask};
+use crate::facts::timeline::Timeline;
+use crate::record::calls::{Call, notes::V2_NO_VALUE};
+use crate::record::{HistoryEventKind, Op, Outcome, V2Ask};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -62,25 +63,28 @@ pub(super) fn is_unsent(outcome: &Outcome) -> bool {
 
 /// Returns the watches that an undisturbed member of a simulated Gatehouse has ended without a value. That is its denial,
 /// because it has sent the response's status already.
-pub(super) fn denied_watches(history: &History) -> BTreeSet<u64> {
-    let is_ended = |call: &Call<'_>| match call.outcome {
+pub(super) fn denied_watches(timeline: &Timeline<'_>, deadlines: &Deadlines) -> BTreeSet<u64> {
+    let history = timeline.history;
+    let is_ended = |call: &&Call<'_>| match call.outcome {
         Some(Outcome::Unknown { message, .. }) => message == V2_NO_VALUE,
         _ => false,
     };
-    let ended = Vec::from_iter(calls::in_order(history).filter(is_ended));
-    if ended.is_empty() || history.header.limits.is_none() {
+    if history.header.limits.is_none() {
         return BTreeSet::new();
     }
-    let deadlines = Deadlines::of(history);
     let is_undisturbed = |watch: &&Call<'_>| {
         let mut events = history.events.iter().take(watch.ended).skip(watch.sent);
         (deadlines.delivery(watch.member)).is_calm(watch.sent_us, watch.ended_us)
-            && !calls::in_order(history).any(|call| may_void_password(&call, watch))
+            && !timeline.calls.values().any(|call| may_void_password(call, watch))
             && !events.any(
                 |it| matches!(&it.what, HistoryEventKind::Installed(to) if to.member == watch.member),
             )
     };
-    let denied = ended.iter().filter(is_undisturbed);
+    let denied = timeline
+        .calls
+        .values()
+        .filter(is_ended)
+        .filter(is_undisturbed);
     denied.map(|call| call.number).collect()
 }
 

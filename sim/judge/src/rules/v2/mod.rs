@@ -21,12 +21,14 @@ mod response_tests;
 #[cfg(test)]
 mod tests;
 
+use crate::facts::gatehouse::deadlines::Deadlines;
+use crate::facts::timeline::Timeline;
 use crate::finding::RunFinding;
 use crate::generic::linearizability::{
     History as Calls, PendingCallHandle, check_with_minimiser_limit,
 };
 use crate::record::words::describe_v2_request;
-use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
+use crate::record::{GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
 use crate::report::coverage::{Rule, RuleCoverage};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
@@ -59,13 +61,16 @@ pub(crate) struct HistorySplitByApiVersion {
     pub(crate) rest: Option<History>,
 }
 
+pub(crate) fn has_calls(timeline: &Timeline<'_>) -> bool {
+    timeline.calls.values().any(|call| is_v2_call(call.op))
+}
+
 /// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
-pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
-    let is_v2 = |event: &&Event| match &event.what {
-        HistoryEventKind::Invoke { op, .. } => is_v2_call(op),
-        _ => false,
-    };
-    history.events.iter().find(is_v2)?;
+pub(crate) fn split(
+    timeline: &Timeline<'_>,
+    deadlines: &Deadlines,
+) -> Option<HistorySplitByApiVersion> {
+    let history = has_calls(timeline).then_some(timeline.history)?;
     let mut members = BTreeMap::new();
     let mut others = 0;
     let mut rest = Vec::with_capacity(history.events.len());
@@ -89,12 +94,12 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
         header,
         events: rest,
     };
-    let denied = denied_watches(history);
+    let denied = denied_watches(timeline, deadlines);
     Some(HistorySplitByApiVersion {
         calls: read(history, &denied, false),
         calls_with_context: read(history, &denied, true),
         members,
-        audit_violation: audit::check(history),
+        audit_violation: audit::check(timeline),
         rest: (others > 0).then_some(rest),
     })
 }

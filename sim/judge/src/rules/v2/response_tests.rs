@@ -1,7 +1,6 @@
 //! Tests of the v2 checker's rules for directories, error texts, returned users and roles, certificates and audit
 //! records. Each row is a call with its correct response and a wrong one.
 
-use super::split;
 use crate::record::{Event, Header, History, HistoryEventKind, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
 use serde_json::{Value, from_value, json};
@@ -93,7 +92,7 @@ fn verdict(calls: Vec<(&str, &Value, &Outcome)>, lines: Vec<String>) -> Verdict 
         header: Header::new("v2", 1),
         events: events.collect(),
     };
-    split(&history)
+    super::tests::split_history(&history)
         .unwrap()
         .check_v2(&mut Default::default())
         .verdict

@@ -1,6 +1,8 @@
 //! Tests of the v2 checker with correct histories, and with variants that have one wrong response.
 
-use super::split;
+use super::{HistorySplitByApiVersion, split};
+use crate::facts::gatehouse::deadlines::Deadlines;
+use crate::facts::timeline::Timeline;
 use crate::record::{
     Event, FORMAT_VERSION, Header, History, HistoryEventKind, Op, Outcome, Reply, ReturnedKeyValue,
     V2Ask,
@@ -120,10 +122,15 @@ fn get() -> V2Ask {
 fn assert_verdict(more: Vec<TestCall>, kind: VerdictKind) {
     let mut calls = auth_setup();
     calls.extend(more);
-    let parts = split(&history(calls)).unwrap();
+    let parts = split_history(&history(calls)).unwrap();
     assert!(parts.rest.is_none());
     let verdict = parts.check_v2(&mut Default::default()).verdict;
     assert_eq!(verdict.kind, kind, "{verdict}");
+}
+
+pub(super) fn split_history(history: &History) -> Option<HistorySplitByApiVersion> {
+    let timeline = Timeline::of(history);
+    split(&timeline, &Deadlines::of(&timeline))
 }
 
 #[test]
@@ -196,7 +203,7 @@ fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
     } else {
         (first, first + before)
     };
-    let verdict = split(&history_of(calls, late))
+    let verdict = split_history(&history_of(calls, late))
         .unwrap()
         .check_v2(&mut Default::default())
         .verdict;
@@ -328,7 +335,7 @@ fn verdict_names_the_auth_anomaly_behind_a_wrong_response() {
 fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
     let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
-    let verdict = split(&history(calls))
+    let verdict = split_history(&history(calls))
         .unwrap()
         .check_v2(&mut Default::default())
         .verdict;

@@ -13,9 +13,7 @@ use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;
-use crate::record::{
-    History, HistoryEventKind, ReceivedWatchEvent, WatchCallResult, WatchResponse, words,
-};
+use crate::record::{ReceivedWatchEvent, WatchCallResult, WatchResponse, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::tokens::{jwt_expiry, key_rotation};
@@ -48,22 +46,12 @@ struct WatchPermissionLoss {
     noticed: u64,
 }
 
-/// A range of log entries that a member skipped by installing a snapshot.
-struct EntriesSkippedBySnapshot {
-    member: u64,
-    /// Index of the history event that records the snapshot installation.
-    event: usize,
-    from: u64,
-    to: u64,
-}
-
 /// Checks the watch calls of a history. While the raft log is replayed, it tracks the permission of each watch. After
 /// the replay, it checks what each watch received.
 pub(crate) struct WatchChecker {
     /// Call numbers of the watches. The map's key is the log index of the state in which the member created the watch.
     by_start_index: BTreeMap<u64, Vec<u64>>,
     open: Vec<OpenWatch>,
-    skips: Vec<EntriesSkippedBySnapshot>,
     /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
     /// kept.
     compactions: Vec<(u64, i64)>,
@@ -80,15 +68,9 @@ impl WatchChecker {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        let skips = if opening.is_empty() {
-            Default::default()
-        } else {
-            snapshot_skips(evidence.history)
-        };
         WatchChecker {
             by_start_index: opening,
             open: Vec::new(),
-            skips,
             compactions: Vec::new(),
             states: Vec::new(),
         }
@@ -120,7 +102,7 @@ impl WatchChecker {
         for watch in &mut self.open {
             if watch.lost.is_none_or(|lost| index <= lost.noticed) && watch.generation != generation
             {
-                watch.recheck(pass, &self.skips, index);
+                watch.recheck(pass, index);
             }
         }
         for number in self
@@ -156,10 +138,8 @@ impl WatchChecker {
     /// after the raft log has been replayed.
     pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         let is_complete = pass.stop_index > pass.evidence.log.end;
-        let (streams, states) = (
-            streams::by_call(pass.evidence.history),
-            Vec::from_iter(&self.states),
-        );
+        let streams = &pass.evidence.timeline.watch_streams;
+        let states = Vec::from_iter(&self.states);
         for watch in &self.open {
             findings.coverage.count(Rule::WatchEvents, true);
             let call = pass.evidence.run.call(watch.call);
@@ -403,17 +383,12 @@ type WatchViolation = (Property, String, Option<u64>, Option<i64>);
 
 impl OpenWatch {
     /// Checks whether the watch still has its permission after the auth change at log index `index`. If it does not,
-    /// the method records the loss. `skips` lists the log entries that members skipped by installing snapshots.
-    fn recheck(
-        &mut self,
-        pass: &RaftLogReplayState<'_>,
-        skips: &[EntriesSkippedBySnapshot],
-        index: u64,
-    ) {
+    /// the method records the loss.
+    fn recheck(&mut self, pass: &RaftLogReplayState<'_>, index: u64) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned().map_or(usize::MAX, |(end, _)| end.event);
         let during = call.sent..end;
-        let skip = skips.iter().find(|skip| {
+        let skip = pass.evidence.applied_indices.skips.iter().find(|skip| {
             let is_over = skip.from < index && index <= skip.to;
             is_over && skip.member == call.member && during.contains(&skip.event)
         });
@@ -557,33 +532,4 @@ fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
 /// outcome is unknown.
 fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c WatchCallResult> {
     call.reply()?.watched.as_deref()
-}
-
-/// Returns one element for each time that a member installed a snapshot. The element holds the member's applied index
-/// before and after the installation.
-fn snapshot_skips(history: &History) -> Vec<EntriesSkippedBySnapshot> {
-    let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut skips = Vec::new();
-    for (event, happened) in history.events.iter().enumerate() {
-        match &happened.what {
-            HistoryEventKind::Applied(applied) => {
-                reached.insert(applied.member, applied.index);
-            }
-            HistoryEventKind::Started { member, index } => {
-                reached.insert(*member, *index);
-            }
-            HistoryEventKind::Installed(installed) => {
-                let (member, to) = (installed.member, installed.index);
-                let from = reached.insert(member, to).unwrap_or(0);
-                skips.push(EntriesSkippedBySnapshot {
-                    member,
-                    event,
-                    from,
-                    to,
-                });
-            }
-            _ => {}
-        }
-    }
-    skips
 }

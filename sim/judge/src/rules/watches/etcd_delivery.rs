@@ -23,7 +23,7 @@ const BATCH_PAUSE_US: u64 = 100_000;
 type WrongWatch = (DetailedCause, String, Option<i64>);
 
 pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
-    let streams = streams::by_call(indexed.history);
+    let streams = &indexed.timeline.watch_streams;
     for call in indexed.calls.values() {
         let Some(watch) = Watch::of(log, call, streams.get(&call.number).copied()) else {
             continue;

@@ -2,7 +2,8 @@
 //! `docs/running.md`: "A watch that starts at exactly that revision misses them."
 
 use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts};
-use crate::record::{FaultEvent, History, Op};
+use crate::facts::timeline::Timeline;
+use crate::record::{FaultEvent, Op};
 use std::collections::BTreeSet;
 
 /// Whether such a compaction at `revision` was applied before the watch `call` was created.
@@ -52,7 +53,7 @@ fn upgrade_index(evidence: &GatehouseFacts<'_>) -> u64 {
     {
         return 0;
     }
-    let upgraded = last_upgrade(evidence.history);
+    let upgraded = last_upgrade(evidence.timeline);
     (evidence.log.entries())
         .find(|entry| {
             entry.applied.kind == "cluster-version" && entry.first_applied.event > upgraded
@@ -61,21 +62,22 @@ fn upgrade_index(evidence: &GatehouseFacts<'_>) -> u64 {
 }
 
 /// Returns the number of the first event from which no member has a version before 0.3, or `usize::MAX`.
-fn last_upgrade(history: &History) -> usize {
-    let members = (1_u64..).zip(&history.header.versions);
+fn last_upgrade(timeline: &Timeline<'_>) -> usize {
+    let members = (1_u64..).zip(&timeline.history.header.versions);
     let mut old: BTreeSet<u64> = members
         .filter(|(_, version)| is_old(version))
         .map(|(member, _)| member)
         .collect();
-    let position = history.events.iter().position(|event| {
-        if let Some(FaultEvent::Install { version, member }) = FaultEvent::of(&event.what)
+    let mut upgraded = 0;
+    for (event, fault) in &timeline.faults {
+        if let FaultEvent::Install { version, member } = fault
             && !is_old(version)
+            && old.remove(member)
         {
-            old.remove(&member);
+            upgraded = *event;
         }
-        old.is_empty()
-    });
-    position.unwrap_or(usize::MAX)
+    }
+    if old.is_empty() { upgraded } else { usize::MAX }
 }
 
 fn is_old(version: &str) -> bool {

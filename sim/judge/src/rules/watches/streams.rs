@@ -2,22 +2,11 @@
 //! revisions and leases in the events.
 
 use crate::model::Keyspace;
-use crate::record::{
-    History, HistoryEventKind, ReceivedWatchEvent, WatchEventMetadata, WatchResponse,
-};
+use crate::record::{ReceivedWatchEvent, WatchEventMetadata, WatchResponse};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The detail of the signature, and the objection to the watch.
 type WrongResponse = (&'static str, String);
-
-/// Returns the responses of each watch call that has them, by its number.
-pub(super) fn by_call(history: &History) -> BTreeMap<u64, &[WatchResponse]> {
-    let streams = history.events.iter().filter_map(|event| match &event.what {
-        HistoryEventKind::WatchStream { call, responses } => Some((*call, &**responses)),
-        _ => None,
-    });
-    streams.collect()
-}
 
 /// Returns the number of responses with old events that the call's own watch has received.
 pub(super) fn batches(responses: &[WatchResponse]) -> u64 {

@@ -7,6 +7,7 @@ pub mod mirror_evidence;
 
 pub use mirror::GAP_MAX;
 
+use crate::facts::timeline::Timeline;
 use crate::finding::RunFinding;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{History, HistoryEventKind};
@@ -29,9 +30,9 @@ pub fn count_calls(history: &History) -> usize {
         .count()
 }
 
-/// Whether `history` has calls, and only among the workload's records.
-pub(crate) fn has_all_calls(history: &History) -> bool {
-    count_calls(history) > 0 && crate::record::calls::read(history).is_empty()
+/// Whether the history has calls, and only among the workload's records.
+pub(crate) fn has_all_calls(timeline: &Timeline<'_>) -> bool {
+    timeline.calls.is_empty() && count_calls(timeline.history) > 0
 }
 
 pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> RunFinding {

@@ -5,7 +5,7 @@
 use super::{Lease, SECOND_US};
 use crate::facts::clocks::drift_bounds;
 use crate::record::calls::Call;
-use crate::record::{HistoryEventKind, words};
+use crate::record::words;
 use crate::report::causes::{self, DetailedCause};
 use crate::report::findings::CheckFindings;
 
@@ -126,11 +126,9 @@ impl Lease<'_, '_> {
         }
         let (shortest_us, longest_us) = drift_bounds(interval_us.into(), history.header.tokens);
         let length_us = longest_us.saturating_add(margin_us);
-        let elections = history.events.iter().filter(|event| {
-            matches!(event.what, HistoryEventKind::Role { leader: true, .. })
-                && event.at_us > self.grant.at_us
-        });
-        let starts = elections.map(|event| event.at_us).chain([self.grant.at_us]);
+        let elections = self.indexed.timeline.elections.iter().map(|it| it.at.at_us);
+        let starts =
+            (elections.filter(|at_us| *at_us > self.grant.at_us)).chain([self.grant.at_us]);
         starts
             .chain(all.iter().map(|it| it.at_us))
             .find_map(|since_us| {

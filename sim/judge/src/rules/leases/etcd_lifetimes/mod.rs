@@ -241,7 +241,8 @@ impl<'l, 'h> Lease<'l, 'h> {
     }
 
     fn end_us(&self) -> u64 {
-        self.end.map_or(self.indexed.end_us(), |end| end.at_us)
+        self.end
+            .map_or(self.indexed.timeline.end().at_us, |end| end.at_us)
     }
 
     /// Returns the last renewal that had been confirmed at `event`, and a time that is not after it, or after the grant.
