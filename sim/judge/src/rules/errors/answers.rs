@@ -1,4 +1,5 @@
-//! Checks that a call that no fault can affect is answered in time, and does not fail without a cause (P22).
+//! Checks that a call is answered in time, and does not fail without a cause (P22). A fault that can affect the call
+//! suspends its deadline until the member has recovered.
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::gatehouse::deadlines::Deadlines;
@@ -35,7 +36,8 @@ pub(crate) fn check(
         deadlines,
         has_old_versions: !history.header.versions.is_empty(),
         has_alarms: events(history).any(|(_, what)| is_alarm(what)),
-        request_timeout_min_us: drift_bounds(request_timeout_us, tokens).0,
+        request_timeout_us: drift_bounds(request_timeout_us, tokens),
+        applied_us: last_proposals_applied_us(timeline),
         last_sent_us: BTreeMap::new(),
         token_ttl_us: tokens.ttl_ms.saturating_mul(1_000),
         token_uses_us: BTreeMap::new(),
@@ -77,7 +79,9 @@ struct AnswerChecker<'h> {
     hashing: Vec<Call<'h>>,
     has_old_versions: bool,
     has_alarms: bool,
-    request_timeout_min_us: u64,
+    /// The shortest and the longest time that a member's request timeout can take.
+    request_timeout_us: (u64, u64),
+    applied_us: BTreeMap<u64, u64>,
     /// The time of each client's previous call to each member.
     last_sent_us: BTreeMap<(&'h str, u64), u64>,
     token_ttl_us: u64,
@@ -93,25 +97,24 @@ impl<'h> AnswerChecker<'h> {
             self.deadlines.delivery(call.member),
         );
         let mut due_us = response.due(call.sent_us);
+        let mut hashing_us = 0;
         if due_us < end_us && has_password(call) {
             let others = self
                 .hashing
                 .iter()
                 .filter(|it| it.sent < call.ended && call.sent < it.ended);
-            due_us = response.due_after(
-                call.sent_us,
-                self.limits
-                    .hash_ms
-                    .saturating_mul(1_000 * others.count() as u64),
-            );
+            hashing_us = (self.limits.hash_ms).saturating_mul(1_000 * others.count() as u64);
+            due_us = response.due_after(call.sent_us, hashing_us);
         }
         // `docs/design.md`: a call with an overdue token "waits for the token's expiry or for a report".
-        if self.may_have_idle_token(call) {
+        if self.may_have_idle_token(call, call.sent_us) {
             let calm_from_us = response.unstable.last_until(call.sent_us);
             due_us = due_us.max(response.due_after(calm_from_us, self.deadlines.token_grace_us));
         }
-        let is_calm = response.is_calm(call.sent_us, end_us.min(due_us));
-        let is_late = is_calm && due_us < end_us && !may_wait(call);
+        if !response.is_calm(call.sent_us, end_us.min(due_us)) {
+            due_us = due_us.max(self.due_after_disturbance(call, hashing_us));
+        }
+        let is_late = due_us < end_us && !may_wait(call);
         let Some((code, message)) = self.failure(call) else {
             return match call.outcome {
                 Some(_) if is_late => Err("was answered only".to_owned()),
@@ -120,15 +123,16 @@ impl<'h> AnswerChecker<'h> {
                     Err("lost its stream".to_owned())
                 }
                 // A lost answer shows only if the client waits beyond the deadline.
-                _ => Ok(is_calm
-                    && due_us.saturating_sub(call.sent_us) / 1_000 < self.limits.usual_timeout_ms
-                    && !waits_for_answer(call.op)),
+                _ => Ok(
+                    due_us.saturating_sub(call.sent_us) / 1_000 < self.limits.usual_timeout_ms
+                        && !waits_for_answer(call.op),
+                ),
             };
         };
         let is_timeout = matches!(code, "DeadlineExceeded" | "Cancelled")
             || message.contains("request timed out")
             || message.starts_with(V2_AUTH_FAILURE)
-                && end_us.saturating_sub(call.sent_us) >= self.request_timeout_min_us;
+                && end_us.saturating_sub(call.sent_us) >= self.request_timeout_us.0;
         let timeout_ms = match code {
             "Unavailable" => request_timeout_ms(self.limits),
             _ => self.limits.timeout_ms,
@@ -160,11 +164,28 @@ impl<'h> AnswerChecker<'h> {
         }
     }
 
-    fn may_have_idle_token(&self, call: &Call<'h>) -> bool {
+    /// Returns the deadline of a call that a disturbance may have affected.
+    fn due_after_disturbance(&self, call: &Call<'h>, hashing_us: u64) -> u64 {
+        let response = self.deadlines.response(call.member);
+        let (from_us, wait_us) = match self.applied_us.get(&call.number) {
+            Some(applied_us) => (*applied_us, 0),
+            // A member repeats an unanswered ReadIndex request.
+            None if call.op.is_get() => (call.sent_us, 0),
+            // A request to the leader may be lost. `docs/running.md`: "a client's request" ends after "5 s plus two
+            // election timeouts".
+            None => (call.sent_us, self.request_timeout_us.1),
+        };
+        // The token can become overdue during the disturbance.
+        let is_idle = self.may_have_idle_token(call, response.due(from_us));
+        let grace_us = self.deadlines.token_grace_us * u64::from(is_idle);
+        response.due_after(from_us, wait_us.max(grace_us).saturating_add(hashing_us))
+    }
+
+    fn may_have_idle_token(&self, call: &Call<'h>, at_us: u64) -> bool {
         let used_us = call
             .token
             .map(|login| self.token_uses_us.get(&(login, call.member)).unwrap_or(&0));
-        used_us.is_some_and(|it| call.sent_us.saturating_sub(*it) > self.token_ttl_us)
+        used_us.is_some_and(|it| at_us.saturating_sub(*it) > self.token_ttl_us)
     }
 
     /// Returns the code and the message of an error that no other rule checks against the state.
@@ -197,6 +218,27 @@ impl<'h> AnswerChecker<'h> {
 
 fn request_timeout_ms(limits: TimeLimits) -> u64 {
     REQUEST_TIMEOUT_MS.saturating_add(limits.election_ms.saturating_mul(2))
+}
+
+/// Returns the time at which each call's own member applied the last proposal of that call, by call number.
+fn last_proposals_applied_us(timeline: &Timeline<'_>) -> BTreeMap<u64, u64> {
+    let (mut proposals, mut applied_us) = (BTreeMap::new(), BTreeMap::new());
+    for (at, what) in events(timeline.history) {
+        if let HistoryEventKind::Proposed {
+            member,
+            call,
+            request_id,
+        } = *what
+        {
+            proposals.insert((member, request_id), call);
+            applied_us.remove(&call);
+        } else if let HistoryEventKind::Applied(entry) = what
+            && let Some(call) = proposals.remove(&(entry.member, entry.request_id))
+        {
+            applied_us.insert(call, at.at_us);
+        }
+    }
+    applied_us
 }
 
 fn is_alarm(event: &HistoryEventKind) -> bool {

@@ -1,6 +1,7 @@
 //! Tests of the checker. They use hand-written histories for each property, generated correct histories, and generated
 //! histories that were mutated to be incorrect.
 
+mod answers;
 mod audit_logs;
 mod client_only;
 mod decisions;
