@@ -148,18 +148,14 @@ impl Deadlines {
             (member, [response, delivery])
         });
         let faults = found.all.iter().filter(|it| it.is_injected);
+        let absences = found.all.iter().filter(|it| it.reach == Reach::Absence);
         Deadlines {
             commit: deadline(shared(None).collect(), Action::Commit, limits.commit_ms),
             members: members.collect(),
             renewal_delays: renewal_delays(history, &found, &progress),
             renewal_us: limits.renewal_ms.saturating_mul(1_000),
             never: Deadline::never(),
-            absences: found
-                .all
-                .iter()
-                .copied()
-                .filter(|it| it.reach == Reach::Absence)
-                .collect(),
+            absences: absences.copied().collect(),
             token_grace_us: micros(limits.election_ms.saturating_mul(3)),
             deletions: found.deletions.iter().copied().collect(),
             faults: faults.map(|it| it.period).collect(),
