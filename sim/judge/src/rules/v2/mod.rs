@@ -279,11 +279,14 @@ impl HistorySplitByApiVersion {
         for _ in &self.members {
             coverage.count(Rule::V2, true);
         }
-        if let Some(violation) = &self.audit_violation {
-            return violation.clone().into();
-        }
         let (verdict, blocked) =
             check_with_minimiser_limit(&V2Model::default(), &self.calls, MINIMISER_STEPS_MAX);
+        // A wrong decision can cause a wrong record, so it comes first.
+        if let Some(violation) = &self.audit_violation
+            && verdict.kind != VerdictKind::Violation
+        {
+            return violation.clone().into();
+        }
         let verdict = match verdict.kind {
             VerdictKind::Violation => {
                 let mut causes = diagnosis::diagnose(&self.calls_with_context).join(", and ");
