@@ -80,6 +80,10 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::FixedPeerTimeouts, &["is lost (no connection)"]),
         (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
         (Bug::StaleAlarmA, &["user-delete alice"]),
+        (Bug::ProviderTokenC, &["user-delete bob"]),
+        (Bug::LockOutlivesPermission, &["revoke-"]),
+        (Bug::InvalidTokenCancelsWatch, &["change-password alice"]),
+        (Bug::RunningBackupB, &["login"]),
         (
             Bug::AuthnChangepwToctouB,
             &["applies call", "change-password alice"],

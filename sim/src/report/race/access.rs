@@ -37,8 +37,9 @@ pub(super) fn changes(
         .collect()
 }
 
-/// Whether a violation of `property` can rest on the change `op`. Other properties are not about a change.
-pub(super) fn can_explain(op: &Op, property: Property) -> bool {
+/// Whether a violation of `property` by `call` can rest on `change`. Other properties are not about a change.
+pub(super) fn can_explain(change: &Call<'_>, call: &Call<'_>, property: Property) -> bool {
+    let op = change.op;
     let is_grant = matches!(
         op,
         Op::UserAdd { .. } | Op::GrantRole { .. } | Op::GrantPermission { .. } | Op::AuthDisable {}
@@ -47,6 +48,9 @@ pub(super) fn can_explain(op: &Op, property: Property) -> bool {
         Property::P2 => !is_grant,
         Property::P3 => is_grant,
         Property::P5 => true,
+        Property::P6 => matches!(op, Op::UserDelete { .. }),
+        // A stream or a waiter that was allowed must have lost its access while it was open.
+        Property::P13 | Property::P19 => !is_grant && call.sent_us < change.ended_us,
         _ => false,
     }
 }

@@ -127,7 +127,7 @@ impl<'h> RaceSubjects<'h> {
         let last = changes.rev().find(|change| {
             (change.number < blamed.number || change.ended_us < blamed.ended_us)
                 && change.client != "setup"
-                && property.is_some_and(|it| access::can_explain(change.op, it))
+                && property.is_some_and(|it| access::can_explain(change, &blamed, it))
         });
         if let Some(number) = last.map(|change| change.number) {
             self.name(number);

@@ -100,6 +100,7 @@ impl RunningBackupChecker {
             {
                 let sentence = format!("{} {problem}", describe::call(call));
                 let subjects = Subjects::at(&[], backup.denied_since).with_calls([call.number]);
+                let subjects = subjects.with_related(call.token.filter(|_| call.is_refused()));
                 findings.violation(end.event, Property::P16, &sentence, subjects);
             }
         }
