@@ -103,13 +103,18 @@ fn groups_select_members_and_a_member_in_both_stays_in_the_first() {
             let fields = format!("{groups} {options}");
             [example("pause", 110, 160), fault(name, &fields, 210, 870)]
         };
-        for (selected, numbered) in [
-            ("a=['leader'] b=[1,2,3]", "a=[1] b=[2,3]"),
-            ("a=[{fault=1}] b=['leader','last-follower']", "a=[3] b=[1]"),
+        let (from_leader, to_leader) = ("a=[1] b=[2,3]", "a=[3] b=[1]");
+        for (selected, numbered, other) in [
+            ("a=['leader'] b=[1,2,3]", from_leader, to_leader),
+            (
+                "a=[{fault=1}] b=['leader','last-follower']",
+                to_leader,
+                from_leader,
+            ),
         ] {
             let seen = Observations::of(&plan(&faults(selected)).unwrap());
             assert_eq!(compare(&faults(numbered), &seen), Ok(()), "{selected}");
-            assert!(compare(&faults("a=[2] b=[1,3]"), &seen).is_err());
+            assert!(compare(&faults(other), &seen).is_err());
         }
         let seen = Observations::of(&plan(&faults("a=['leader'] b=[1]")).unwrap());
         assert_eq!(
