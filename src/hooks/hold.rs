@@ -12,6 +12,8 @@ pub enum HoldPoint<'a> {
     Check(&'a str),
     /// The member has looked up the credential of this call.
     AfterCheck(&'a str),
+    /// The member is about to check and read a further chunk of this RangeStream call.
+    RangeChunk(&'a str),
     /// A call is in a delay window.
     Window {
         /// The call.

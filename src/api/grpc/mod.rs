@@ -28,7 +28,7 @@ use call_metrics::{
     record_stream_end,
 };
 use futures_util::future::pending;
-use futures_util::stream::{self, TryStreamExt as _, try_unfold, unfold};
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _, try_unfold, unfold};
 use health::HealthService;
 use interruptible::interruptible_stream;
 use request_memory::{CallMemory, ReservingService, decoded_overhead};
@@ -210,12 +210,15 @@ unary_service!(KvService, pb::kv_server::Kv {
             let call = open_stream(&api, "RangeStream", call_metadata(&request)).await?;
             let parts = api.range_stream(&call, request.into_inner()).await;
             let parts = finish(&api, &call, parts)?;
+            let parts = unfold(parts, |mut parts| async move {
+                Some((parts.next().await.transpose()?, parts))
+            });
             let answers = parts.map(move |part| {
                 let part = part.or_else(|error| finish(&api, &call, Err(error)))?;
                 let range_response = Some(part);
                 Ok(pb::RangeStreamResponse { range_response })
             });
-            let answers: Self::RangeStreamStream = Box::pin(stream::iter(answers));
+            let answers: Self::RangeStreamStream = Box::pin(answers);
             Ok(Response::new(answers))
         };
         record_stream_end(handling, opened().await)

@@ -10,6 +10,8 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
@@ -20,9 +22,12 @@ use crate::wire::request;
 use crate::wire::response::{self, key_value};
 use std::sync::Arc;
 
-/// Iterator over the remaining chunks of a `RangeStream` response.
+/// The remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct RangeResponseChunks {
     node: Node,
+    /// The call's `x-request-id`.
+    #[cfg(simulated)]
+    call: String,
     /// The caller's permission for this range is checked again for each further chunk.
     access: (Caller, KeyAndRangeEnd),
     first_chunk: Option<pb::RangeResponse>,
@@ -70,6 +75,8 @@ impl Api {
         let mut chunks = RangeResponseChunks {
             last_chunk: Some(response::range_response(self.view_header(&view), end)),
             node: self.node.clone(),
+            #[cfg(simulated)]
+            call: call.id().to_owned(),
             access: (caller, keys.range),
             first_chunk: None,
             _planted_view: planted(Bug::UnreadStreamPinsStoreA).then(|| Arc::clone(&view)),
@@ -83,10 +90,13 @@ impl Api {
 }
 
 impl RangeResponseChunks {
-    fn next_chunk(&mut self) -> Result<Option<pb::RangeResponse>, ApiError> {
+    /// Returns the next chunk, or `None` at the end.
+    pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::RangeResponse>, ApiError> {
         if self.first_chunk.is_some() || self.last_chunk.is_none() {
             return Ok(self.first_chunk.take());
         }
+        #[cfg(simulated)]
+        hold::pass(self.node.member_id(), HoldPoint::RangeChunk(&self.call)).await;
         let (view, (caller, range)) = (self.node.view(), &self.access);
         view.state.permit_open_watch(caller, range)?;
         self.read_chunk(&view)
@@ -128,13 +138,5 @@ impl RangeResponseChunks {
             .state
             .range(&Caller::INTERNAL, &single_key, &view.values)?;
         Ok(found.kvs.into_iter().next().unwrap_or(key))
-    }
-}
-
-impl Iterator for RangeResponseChunks {
-    type Item = Result<pb::RangeResponse, ApiError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.next_chunk().transpose()
     }
 }

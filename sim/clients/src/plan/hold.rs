@@ -49,6 +49,8 @@ pub enum HeldAt {
     AfterCheck,
     /// In a delay window of the server.
     Window(ServerDelayPoint),
+    /// Before each chunk of a RangeStream except the first.
+    RangeChunk,
     /// Before the member makes the entry visible. A follower learns late that it is committed, and keeps working. The
     /// leader stalls, as in the window `commit-to-publish`.
     Publication,
@@ -64,7 +66,7 @@ impl HeldAt {
         [HeldAt::Arrival, HeldAt::AfterCheck]
             .into_iter()
             .chain(windows.map(HeldAt::Window))
-            .chain([HeldAt::Publication, HeldAt::Response])
+            .chain([HeldAt::RangeChunk, HeldAt::Publication, HeldAt::Response])
     }
 
     /// Returns the name in plans.
@@ -73,6 +75,7 @@ impl HeldAt {
             HeldAt::Arrival => "arrival",
             HeldAt::AfterCheck => "after-check",
             HeldAt::Window(window) => window.name(),
+            HeldAt::RangeChunk => "range-chunk-to-next",
             HeldAt::Publication => "publication",
             HeldAt::Response => "response",
         }

@@ -18,6 +18,9 @@ pub enum CallStage {
     Applied,
     /// The client has got the response. For a stream, that is the confirmation that it is open.
     Answered,
+    /// The member is about to read a further chunk of a RangeStream, or any chunk of a backup. Only a call that is held there
+    /// has this stage, before and after each hold.
+    Streaming,
 }
 
 impl fmt::Display for CallStage {
@@ -28,6 +31,7 @@ impl fmt::Display for CallStage {
             CallStage::Committed => "committed",
             CallStage::Applied => "applied",
             CallStage::Answered => "answered",
+            CallStage::Streaming => "streaming",
         })
     }
 }

@@ -216,7 +216,16 @@ impl Holds {
             HoldPoint::Window { call, name } => {
                 let at = HeldAt::all().find(|at| at.name() == name)?;
                 let label = self.label_of(call)?;
-                Box::pin(async move { self.pass(&label, Point::At(at)).await })
+                match at {
+                    HeldAt::Window(ServerDelayPoint::BackupChunkToNext) => {
+                        self.pass_chunk(label, at).boxed()
+                    }
+                    _ => Box::pin(async move { self.pass(&label, Point::At(at)).await }),
+                }
+            }
+            HoldPoint::RangeChunk(call) => {
+                let label = self.label_of(call)?;
+                self.pass_chunk(label, HeldAt::RangeChunk).boxed()
             }
             HoldPoint::CommitIndex(index) => self.hold_entries(member, index, false).boxed(),
             HoldPoint::Publication(index) => self.hold_entries(member, index, true).boxed(),
@@ -240,6 +249,17 @@ impl Holds {
                 self.wait(position).await;
             }
         }
+    }
+
+    /// Passes the point before a chunk. If the plan holds the step there, the history gets the time of the chunk.
+    async fn pass_chunk(self: Arc<Self>, label: String, at: HeldAt) {
+        let mut planned = self.conditions.iter().filter(|it| it.planned.is_some());
+        if !planned.any(|it| it.step == label && it.point == Point::At(at)) {
+            return self.pass(&label, Point::At(at)).await;
+        }
+        self.reach(&label, Milestone::Stage(CallStage::Streaming));
+        self.pass(&label, Point::At(at)).await;
+        self.record(&label, CallStage::Streaming, self.member(&label));
     }
 
     async fn pass(&self, label: &str, point: Point) {

@@ -33,6 +33,7 @@ use crate::record::{History, validation};
 use crate::report::coverage::RuleCoverage;
 use crate::report::findings::CheckFindings;
 use crate::rules::access::cluster_errors::ClusterErrorChecker;
+use crate::rules::access::continued_streams::ContinuedStreamChecker;
 use crate::rules::access::running_backups::RunningBackupChecker;
 use crate::rules::access::staleness::RevokedAccessStats;
 use crate::rules::audit::denials::MissingPermissions;
@@ -179,6 +180,7 @@ fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (RunFinding, Revok
     let mut observers = ElectionObserveRpcChecker::of(&evidence);
     let mut backups = RunningBackupChecker::of(&evidence);
     let mut cluster_errors = ClusterErrorChecker::of(&evidence);
+    let mut streams = ContinuedStreamChecker::of(&evidence);
     let mut missing = MissingPermissions::of(&evidence);
     let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
         view_reads.visit_state(pass, indices.clone(), findings);
@@ -187,6 +189,7 @@ fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (RunFinding, Revok
         watches.visit_state(pass, indices.clone());
         observers.visit_state(pass, indices.clone());
         backups.visit_state(pass, indices.clone());
+        streams.visit_state(pass, indices.clone());
         missing.visit_state(pass, indices.clone());
         queues.visit_state(pass, indices, findings);
     });
@@ -194,6 +197,7 @@ fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (RunFinding, Revok
     watches.finish(&pass, &mut findings);
     observers.finish(&pass, &mut findings);
     backups.finish(&pass, &mut findings);
+    streams.finish(&evidence, &mut findings);
     members::removals::check(&evidence, &mut findings);
     members::member_status::check(&evidence, &mut findings);
     let uses = pass.uses.iter().chain(&view_reads.uses);
