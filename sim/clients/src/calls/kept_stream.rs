@@ -1,13 +1,16 @@
-//! A keep-alive stream that stays open between steps, as in etcd's clients. Each renewal is a call of its own in the history.
+//! Keep-alive and watch streams that stay open between steps, as in etcd's clients. Each renewal and each watch is a call of
+//! its own in the history.
 
 use super::pipeline::next_renewal;
-use super::{CallParams, CallTransport, KeptStream, RecordingClient};
-use futures_util::{FutureExt as _, stream};
+use super::watch::{ResponseReader, as_rejection, next_create_response};
+use super::{CallContext, CallParams, CallTransport, KeptStream, RecordingClient};
+use futures_util::{FutureExt as _, Stream, stream};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::record::Reply;
+use gatehouse_judge::record::{NormalisedWatch, Reply};
+use pb::watch_request::RequestUnion;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Response, Status, Streaming};
 
 impl RecordingClient {
     /// Renews `lease` as the call `number`, on the client's open stream if that is still usable, or else on a new one.
@@ -35,11 +38,7 @@ impl RecordingClient {
                     kept
                 }
                 None => {
-                    let (requests, mut later) = mpsc::channel(1);
-                    let later = stream::poll_fn(move |context| later.poll_recv(context));
-                    let mut opening =
-                        wire.request(stream::StreamExt::chain(stream::iter([request]), later));
-                    opening.metadata_mut().remove("grpc-timeout");
+                    let (requests, opening) = open(&wire, request);
                     let mut leases = wire.leases.clone();
                     KeptStream {
                         route,
@@ -64,4 +63,80 @@ impl RecordingClient {
         self.kept_stream = Some(kept);
         Ok(reply)
     }
+
+    /// Creates `watch` as the call `number`, on the client's open stream if that is still usable, or else on a new one.
+    /// Cancels it after its time.
+    pub(super) async fn watch_on_kept_stream(
+        &mut self,
+        transport: CallTransport,
+        number: u64,
+        call: CallParams<'_>,
+        watch: NormalisedWatch<'_>,
+    ) -> Result<Reply, Status> {
+        let route = (call.member, call.token.map(|it| it.login), transport);
+        let (mut kept, channel) = (self.kept_watch_stream.take(), self.channel(call.member));
+        let wire = self.call_context(channel, transport, number, call);
+        wire.before_arrival().await;
+        let request = watch_request(RequestUnion::CreateRequest(wire.create_request(&watch)));
+        kept.take_if(|it| it.route != route || has_ended(&mut it.responses));
+        let created = async {
+            let mut kept = match kept {
+                Some(kept) => {
+                    // The member knows all watches of a stream by the ID of the first.
+                    (self.environment).note_renewal(kept.first_call, 0, number);
+                    let _ = kept.requests.send(request).await;
+                    kept
+                }
+                None => {
+                    let (requests, opening) = open(&wire, request);
+                    let mut watches = wire.watches.clone();
+                    let opened = watches.watch(opening).await.map_err(as_rejection)?;
+                    KeptStream {
+                        route,
+                        first_call: number,
+                        renewals: 0,
+                        requests,
+                        responses: opened.into_inner(),
+                    }
+                }
+            };
+            let mut unrecorded = None;
+            let mut responses = ResponseReader::new(&mut kept.responses, &mut unrecorded);
+            let created = next_create_response(&mut responses).await?;
+            Ok(Response::new((created, kept)))
+        };
+        let created = wire.await_response(created).await;
+        wire.before_response().await;
+        let ((created, mut kept), mut unrecorded) = (created?, None);
+        let mut responses = ResponseReader::new(&mut kept.responses, &mut unrecorded);
+        let reply = wire.listen(&watch, &created, &mut responses).await;
+        let watch_id = created.watch_id;
+        let cancel = RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
+        let _ = kept.requests.try_send(watch_request(cancel));
+        self.kept_watch_stream = Some(kept);
+        reply
+    }
+}
+
+/// Returns the request that opens a stream with `first` and without a deadline, and the sender of its further messages.
+fn open<T: Send + 'static>(
+    wire: &CallContext<'_>,
+    first: T,
+) -> (mpsc::Sender<T>, Request<impl Stream<Item = T> + use<T>>) {
+    let (requests, mut later) = mpsc::channel(1);
+    let later = stream::poll_fn(move |context| later.poll_recv(context));
+    let mut opening = wire.request(stream::StreamExt::chain(stream::iter([first]), later));
+    opening.metadata_mut().remove("grpc-timeout");
+    (requests, opening)
+}
+
+fn watch_request(request: RequestUnion) -> pb::WatchRequest {
+    pb::WatchRequest {
+        request_union: Some(request),
+    }
+}
+
+/// Discards the responses to earlier watches, and returns whether the stream has ended after them.
+fn has_ended(responses: &mut Streaming<pb::WatchResponse>) -> bool {
+    std::iter::from_fn(|| responses.message().now_or_never()).any(|it| !matches!(it, Ok(Some(_))))
 }

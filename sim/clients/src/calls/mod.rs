@@ -44,7 +44,8 @@ use gatehouse::pb::etcdserverpb::lease_client::LeaseClient;
 use gatehouse::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use gatehouse::pb::etcdserverpb::watch_client::WatchClient;
 use gatehouse::pb::etcdserverpb::{
-    HashKvRequest, HashKvResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    HashKvRequest, HashKvResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchRequest,
+    WatchResponse,
 };
 use gatehouse::pb::v3electionpb::election_client::ElectionClient;
 use gatehouse::pb::v3lockpb::lock_client::LockClient;
@@ -100,19 +101,20 @@ pub struct RecordingClient {
     max_concurrent_calls: u64,
     /// Time for which the client leaves the stream of a new watch unread.
     pub(crate) unread: Duration,
-    /// Whether a renewal uses `kept_stream`, and leaves it open.
+    /// Whether a renewal or a watch uses the kept stream of its kind, and leaves it open.
     pub(crate) keeps_stream: bool,
-    kept_stream: Option<KeptStream>,
+    kept_stream: Option<KeptStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>>,
+    kept_watch_stream: Option<KeptStream<WatchRequest, WatchResponse>>,
 }
 
-/// A keep-alive stream that stays open between steps.
-struct KeptStream {
-    /// The member, the token's login and the transport. A renewal that differs in any of them needs another stream.
+/// A stream that stays open between steps.
+struct KeptStream<Request, Response> {
+    /// The member, the token's login and the transport. A call that differs in any of them needs another stream.
     route: (u64, Option<u64>, CallTransport),
     first_call: u64,
     renewals: u64,
-    requests: tokio::sync::mpsc::Sender<LeaseKeepAliveRequest>,
-    responses: tonic::Streaming<LeaseKeepAliveResponse>,
+    requests: tokio::sync::mpsc::Sender<Request>,
+    responses: tonic::Streaming<Response>,
 }
 
 impl RecordingClient {
@@ -135,6 +137,7 @@ impl RecordingClient {
             unread: Duration::ZERO,
             keeps_stream: false,
             kept_stream: None,
+            kept_watch_stream: None,
         };
         client.record_certificate(&client.name);
         client
@@ -178,6 +181,12 @@ impl RecordingClient {
             Op::LeaseKeepAlive { lease } if self.keeps_stream => {
                 let renewed = self.renew_on_kept_stream(transport, number, call, *lease);
                 renewed.await.map(|reply| (reply, None))
+            }
+            op if self.keeps_stream
+                && let Some(watch) = op.as_watch() =>
+            {
+                let watched = self.watch_on_kept_stream(transport, number, call, watch);
+                watched.await.map(|reply| (reply, None))
             }
             _ => {
                 let channel = self.channel(call.member);
@@ -272,7 +281,7 @@ impl RecordingClient {
     fn disconnect_on_timeout(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
             self.channels.remove(&member);
-            self.kept_stream = None;
+            (self.kept_stream, self.kept_watch_stream) = (None, None);
         }
     }
 

@@ -31,11 +31,38 @@ impl CallContext<'_> {
     /// successful, even if the stream later fails.
     pub(super) async fn watch(&self, watch: NormalisedWatch<'_>) -> Result<Reply, Status> {
         let (options, is_etcd) = (watch.options, self.environment.is_simulated_etcd());
+        let create = self.create_request(&watch);
+        let listening = Duration::from_millis(watch.for_ms);
+        // The stream is cancelled only when both of its directions are dropped, so the requests end with this call.
+        let (_is_open, closed) = oneshot::channel::<()>();
+        let mut request =
+            self.request(requests(create, options, listening, is_etcd).take_until(closed));
+        request.set_timeout(self.stream_timeout(listening));
+        let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
+        let mut recorded = self.environment.is_simulated().then(Vec::new);
+        let opened = async {
+            let opened = watches.watch(request).await.map_err(as_rejection)?;
+            let mut stream = opened.into_inner();
+            let mut responses = ResponseReader::new(&mut stream, &mut recorded);
+            if options.twin {
+                next_create_response(&mut responses).await?;
+            }
+            let created = next_create_response(&mut responses).await?;
+            Ok(Response::new((created, stream)))
+        };
+        let (created, mut stream) = self.await_response(opened).await?;
+        let mut responses = ResponseReader::new(&mut stream, &mut recorded);
+        self.before_response().await;
+        self.listen(&watch, &created, &mut responses).await
+    }
+
+    pub(super) fn create_request(&self, watch: &NormalisedWatch<'_>) -> pb::WatchCreateRequest {
+        let (options, is_etcd) = (watch.options, self.environment.is_simulated_etcd());
         let filters = [
             options.no_put.then_some(FilterType::Noput),
             options.no_delete.then_some(FilterType::Nodelete),
         ];
-        let create = pb::WatchCreateRequest {
+        pb::WatchCreateRequest {
             key: bytes(watch.key),
             range_end: bytes(watch.range_end),
             start_revision: watch.start_revision,
@@ -44,33 +71,17 @@ impl CallContext<'_> {
             fragment: is_etcd && options.prev_kv,
             filters: filters.into_iter().flatten().map(Into::into).collect(),
             ..Default::default()
-        };
-        let listening = Duration::from_millis(watch.for_ms);
-        // The stream is cancelled only when both of its directions are dropped, so the requests end with this call.
-        let (_is_open, closed) = oneshot::channel::<()>();
-        let mut request =
-            self.request(requests(create, options, listening, is_etcd).take_until(closed));
-        request.set_timeout(self.stream_timeout(listening));
-        let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
-        let opened = async {
-            let mut responses = ResponseReader {
-                stream: watches
-                    .watch(request)
-                    .await
-                    .map_err(as_rejection)?
-                    .into_inner(),
-                recorded: self.environment.is_simulated().then(Vec::new),
-            };
-            if options.twin {
-                next_create_response(&mut responses).await?;
-            }
-            Ok(Response::new((
-                next_create_response(&mut responses).await?,
-                responses,
-            )))
-        };
-        let (created, mut responses) = self.await_response(opened).await?;
-        self.before_response().await;
+        }
+    }
+
+    /// Collects the events of the watch whose creation the member has answered with `created`.
+    pub(super) async fn listen(
+        &self,
+        watch: &NormalisedWatch<'_>,
+        created: &pb::WatchResponse,
+        responses: &mut ResponseReader<'_>,
+    ) -> Result<Reply, Status> {
+        let (options, listening) = (watch.options, Duration::from_millis(watch.for_ms));
         if created.canceled {
             return Err(parse_cancel_reason(&created.cancel_reason));
         }
@@ -81,11 +92,11 @@ impl CallContext<'_> {
         // A timeout here means that the watch was still open and the client closed it.
         let collected = timeout(
             listening.saturating_sub(self.unread),
-            collect_events(&mut responses, options, &mut reply),
+            collect_events(responses, options, &mut reply),
         )
         .await;
         reply.watched.get_or_insert_default().left = collected.is_err();
-        if let Some(recorded) = responses.recorded {
+        if let Some(recorded) = responses.recorded.take() {
             let (call, responses) = (self.number, recorded.into());
             self.environment
                 .event(HistoryEventKind::WatchStream { call, responses });
@@ -94,13 +105,20 @@ impl CallContext<'_> {
     }
 }
 
-struct ResponseReader {
-    stream: Streaming<pb::WatchResponse>,
+pub(super) struct ResponseReader<'s> {
+    stream: &'s mut Streaming<pb::WatchResponse>,
     /// The responses so far, if the history gets them.
-    recorded: Option<Vec<WatchResponse>>,
+    recorded: &'s mut Option<Vec<WatchResponse>>,
 }
 
-impl ResponseReader {
+impl<'s> ResponseReader<'s> {
+    pub(super) fn new(
+        stream: &'s mut Streaming<pb::WatchResponse>,
+        recorded: &'s mut Option<Vec<WatchResponse>>,
+    ) -> Self {
+        ResponseReader { stream, recorded }
+    }
+
     /// Returns the next response. Like etcd's client, it joins fragments, and drops those whose last one never arrives.
     async fn message(&mut self) -> Result<Option<pb::WatchResponse>, Status> {
         let mut events = Vec::new();
@@ -108,7 +126,7 @@ impl ResponseReader {
             events.append(&mut response.events);
             if !response.fragment {
                 response.events = events;
-                if let Some(recorded) = &mut self.recorded {
+                if let Some(recorded) = self.recorded {
                     recorded.push(reply::watch_response(&response));
                 }
                 return Ok(Some(response));
@@ -165,7 +183,9 @@ fn requests(
 }
 
 /// Returns the next response that confirms or rejects the creation of a watch, skipping all other responses.
-async fn next_create_response(responses: &mut ResponseReader) -> Result<pb::WatchResponse, Status> {
+pub(super) async fn next_create_response(
+    responses: &mut ResponseReader<'_>,
+) -> Result<pb::WatchResponse, Status> {
     while let Some(response) = responses.message().await.map_err(as_rejection)? {
         if response.created {
             return Ok(response);
@@ -175,7 +195,7 @@ async fn next_create_response(responses: &mut ResponseReader) -> Result<pb::Watc
 }
 
 /// Converts the error of a stream that ends before its watch is created.
-fn as_rejection(status: Status) -> Status {
+pub(super) fn as_rejection(status: Status) -> Status {
     match cause_of_new_login(&status) {
         Some(cause @ Refusal::InvalidToken) => {
             Status::unauthenticated(format!("etcdserver: {}", cause.text()))
@@ -185,7 +205,11 @@ fn as_rejection(status: Status) -> Status {
 }
 
 /// Records the watch's events and progress notifications in `reply` until the watch ends.
-async fn collect_events(responses: &mut ResponseReader, options: WatchOptions, reply: &mut Reply) {
+async fn collect_events(
+    responses: &mut ResponseReader<'_>,
+    options: WatchOptions,
+    reply: &mut Reply,
+) {
     let watched = reply.watched.get_or_insert_default();
     loop {
         let response = match responses.message().await {

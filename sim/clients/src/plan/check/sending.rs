@@ -43,9 +43,10 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
         }
     }
     if when.keep_stream
-        && (when.in_flight.is_some() || !matches!(step.op, Op::LeaseKeepAlive { .. }))
+        && (when.in_flight.is_some()
+            || !matches!(step.op, Op::LeaseKeepAlive { .. } | Op::Watch { .. }))
     {
-        let problem = "needs a `lease-keep-alive` without `in_flight`";
+        let problem = "needs a `watch`, or a `lease-keep-alive` without `in_flight`";
         return invalid(format!("{field}, keep_stream"), problem);
     }
     if when.resume && !step.op.is_watch() {
