@@ -28,7 +28,7 @@ use call_metrics::{
     record_stream_end,
 };
 use futures_util::future::pending;
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _, try_unfold, unfold};
+use futures_util::stream::{StreamExt as _, TryStreamExt as _, try_unfold, unfold};
 use health::HealthService;
 use interruptible::interruptible_stream;
 use request_memory::{CallMemory, ReservingService, decoded_overhead};

@@ -1,4 +1,5 @@
-//! The axes of the matrix other than the call. In a step, `ROLE` stands for the role that the call needs.
+//! The axes of the matrix other than the call. In a step, `ROLE` stands for the role that the call needs, and
+//! `KIND` for a kind of permission that is not enough for it.
 
 /// A value of the axis *change*.
 #[derive(Debug, PartialEq, Eq)]
@@ -52,9 +53,10 @@ pub(super) const ROOT_LOGIN: &str = "do='login',user='root',password='root-1'";
 
 /// All values of the axis. Where only time changes the access, a login of root marks the moment.
 #[rustfmt::skip]
-pub static CHANGES: [Change; 13] = [
+pub static CHANGES: [Change; 14] = [
     loss("role-revoked",       ANY, 0, "do='revoke-role',user='alice',role='ROLE'"),
     loss("permission-revoked", ANY, 0, "do='revoke-permission',role='app',key='a/',range_end='a0'"),
+    loss("permission-reduced", ANY, 0, "do='grant-permission',role='app',grant={kind='KIND',key='a/',range_end='a0'}"),
     loss("role-deleted",       ANY, 0, "do='role-delete',role='ROLE'"),
     loss("user-deleted",       ANY, 0, "do='user-delete',user='alice'"),
     loss("user-recreated",     ANY, 0, "do='user-delete',user='alice';do='user-add',user='alice',password='alice-2';do='grant-role',user='alice',role='ROLE'"),

@@ -26,6 +26,10 @@ pub(super) enum Kind {
     Login,
     /// A write whose stream can stay open from the warm-up to the call.
     Renewal,
+    /// A watch on the stream that the warm-up has left open.
+    Reuse,
+    /// A read whose response has several chunks, between which it can be held at this point.
+    Chunks(&'static str),
     /// A stream that stays open, and would get the event of this step.
     Stream(&'static str),
     /// A write that waits behind root, until root makes this step.
@@ -64,15 +68,17 @@ const ROLE_WITH_GRANT: &str =
     "do='role-add',role='r#';do='grant-permission',role='r#',grant={kind='read',key='b'}";
 const LEARNER: &str = "do='member-add',new=5,learner=true";
 
-use Kind::{Login, Once, Read, Renewal, Stream, Waiter, Write};
+const RANGE: Kind = Chunks("range-chunk-to-next");
+
+use Kind::{Chunks, Login, Once, Read, Renewal, Reuse, Stream, Waiter, Write};
 
 /// All values of the axis.
 #[rustfmt::skip]
-pub static CALLS: [MatrixCall; 66] = [
+pub static CALLS: [MatrixCall; 69] = [
     call("get",                      "Range",                Read,  "do='get',key='a/k'", ""),
     call("serializable-get",         "Range",                Read,  "do='get',key='a/k',serializable=true", ""),
-    call("range-stream",             "RangeStream",          Read,  "do='get',key='a/',range_end='a0',in_parts=true", ""),
-    call("serializable-range-stream", "RangeStream",         Read,  "do='get',key='a/',range_end='a0',in_parts=true,serializable=true", ""),
+    call("range-stream",             "RangeStream",          RANGE, "do='get',key='a/',range_end='a0',in_parts=true", KEY),
+    call("serializable-range-stream", "RangeStream",         RANGE, "do='get',key='a/',range_end='a0',in_parts=true,serializable=true", KEY),
     call("put",                      "Put",                  Write, "do='put',key='a/k',value='#'", ""),
     call("put-with-lease",           "Put",                  Write, "do='put',key='a/k',value='#',lease=#", LEASED_KEY),
     call("delete",                   "DeleteRange",          Write, "do='delete',key='a/#',prev_kv=true", KEY),
@@ -82,6 +88,7 @@ pub static CALLS: [MatrixCall; 66] = [
     call("serializable-txn",         "Txn",                  Read,  "do='txn',success=[{do='get',key='a/k',serializable=true}]", ""),
     call("compact",                  "Compact",              Write, "do='compact',revision=#", ""),
     call("watch",                    "Watch",                Stream("do='put',key='a/k',value='3'"), "do='watch',key='a/k'", ""),
+    call("second-watch",             "Watch",                Reuse, "do='watch',key='a/k',for_ms=50", ""),
     call("lease-grant",              "LeaseGrant",           Write, LEASE, ""),
     call("lease-revoke",             "LeaseRevoke",          Write, "do='lease-revoke',lease=#", LEASED_KEY),
     call("lease-keep-alive",         "LeaseKeepAlive",       Renewal, "do='lease-keep-alive',lease=#", LEASED_KEY),
@@ -101,6 +108,7 @@ pub static CALLS: [MatrixCall; 66] = [
     call("auth-disable",             "AuthDisable",          Once,  "do='auth-disable'", ""),
     call("user-add",                 "UserAdd",              Write, USER, ""),
     call("user-get",                 "UserGet",              Read,  "do='user-get',user='alice'", ""),
+    call("other-user-get",           "UserGet",              Read,  "do='user-get',user='root'", ""),
     call("user-list",                "UserList",             Read,  "do='user-list'", ""),
     call("user-delete",              "UserDelete",           Write, "do='user-delete',user='u#'", USER),
     call("change-password",          "UserChangePassword",   Write, "do='change-password',user='u#',password='u-2'", USER),
@@ -108,6 +116,7 @@ pub static CALLS: [MatrixCall; 66] = [
     call("revoke-role",              "UserRevokeRole",       Write, "do='revoke-role',user='u#',role='app'", USER_WITH_ROLE),
     call("role-add",                 "RoleAdd",              Write, ROLE, ""),
     call("role-get",                 "RoleGet",              Read,  "do='role-get',role='app'", ""),
+    call("other-role-get",           "RoleGet",              Read,  "do='role-get',role='app'", ""),
     call("role-list",                "RoleList",             Read,  "do='role-list'", ""),
     call("role-delete",              "RoleDelete",           Write, "do='role-delete',role='r#'", ROLE),
     call("grant-permission",         "RoleGrantPermission",  Write, "do='grant-permission',role='r#',grant={kind='read',key='b'}", ROLE),
@@ -124,7 +133,7 @@ pub static CALLS: [MatrixCall; 66] = [
     call("alarm-disarm",             "Alarm",                Write, "do='alarm-disarm',of=1", ""),
     call("hash",                     "Hash",                 Read,  "do='hash'", ""),
     call("hash-kv",                  "HashKV",               Read,  "do='hash-kv'", ""),
-    call("snapshot",                 "Snapshot",             Read,  "do='snapshot'", ""),
+    call("snapshot",                 "Snapshot",             Chunks("backup-chunk-to-next"), "do='snapshot'", ""),
     call("defragment",               "Defragment",           Read,  "do='defragment'", ""),
     call("move-leader",              "MoveLeader",           Once,  "do='move-leader',to=1", ""),
     call("downgrade",                "Downgrade",            Read,  "do='downgrade'", ""),
@@ -141,6 +150,7 @@ impl MatrixCall {
     pub(super) fn requirement(&self) -> RpcAuthorisationRequirement {
         match (self.rpc, self.kind) {
             ("Alarm", Write) => RpcAuthorisationRequirement::ALARM_CHANGE,
+            _ if self.name.starts_with("other-") => RpcAuthorisationRequirement::Admin,
             (V2_KEYS, _) => RpcAuthorisationRequirement::Keys,
             (V2_AUTH, _) => RpcAuthorisationRequirement::Admin,
             (rpc, _) => RpcAuthorisationRequirement::of(rpc),
@@ -165,6 +175,14 @@ impl MatrixCall {
         }
     }
 
+    /// Returns the kind of permission that is not enough for the call.
+    pub(super) fn insufficient_permission(&self) -> &'static str {
+        match self.kind {
+            Write | Renewal | Waiter(_) if self.name != "nested-txn" => "read",
+            _ => "write",
+        }
+    }
+
     /// Returns the last point at which the call can be held before it takes effect.
     pub(super) fn hold_point(&self) -> &'static str {
         match self.kind {
@@ -172,7 +190,7 @@ impl MatrixCall {
             _ if self.is_v2_read() => "password-checked-to-proposed",
             _ if self.rpc == "MoveLeader" => "after-check",
             Write | Once | Renewal | Waiter(_) => "token-resolved-to-proposed",
-            Read | Stream(_) => "after-check",
+            Read | Reuse | Chunks(_) | Stream(_) => "after-check",
         }
     }
 }

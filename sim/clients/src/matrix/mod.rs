@@ -150,7 +150,11 @@ impl Cell {
             ..
         } = *self;
         let (needs, is_json) = (call.requirement(), self.transport == Transport::Json);
-        let is_lasting = matches!(call.kind, Kind::Stream(_) | Kind::Waiter(_) | Kind::Renewal);
+        let is_lasting = !matches!(
+            call.kind,
+            Kind::Read | Kind::Write | Kind::Once | Kind::Login
+        );
+        let has_chunks = phase == Phase::Open && matches!(call.kind, Kind::Chunks(_));
         let is_v2 = call.is_v2();
         let is_about_roles =
             ["role-revoked", "role-deleted", "role-granted"].contains(&change.name);
@@ -159,13 +163,17 @@ impl Cell {
         #[rustfmt::skip]
         let rules = [
             (!change.credentials.contains(&credential), "the change does not concern this credential"),
-            (change.name == "permission-revoked" && needs != Keys, "the call needs no permission on keys"),
+            (change.name.starts_with("permission-") && needs != Keys, "the call needs no permission on keys"),
+            (change.name == "permission-reduced" && is_v2, "a grant of the v2 API only adds to a role"),
+            (call.kind == Kind::Reuse && phase != Phase::Open, "only an open stream has a second watch"),
+            (call.kind == Kind::Reuse && ends_in_time, "the member ends the stream before the second watch"),
+            (has_chunks && change.wait_ms > 0, "only the log ends a response in chunks"),
             (is_about_roles && matches!(needs, Open | Known), "the call needs no role"),
             (change.name == "role-deleted" && needs == Admin, "the role root cannot be deleted"),
             (call.kind == Kind::Login && (change.name == "auth-enabled" || change.wait_ms > 0), "a login needs auth, and no token"),
             (phase == Phase::Open && !is_lasting, "the call does not stay open"),
             (phase == Phase::Open && change.is_gain, "a call cannot be open before it has access"),
-            (phase == Phase::Open && ends_in_time && state == State::CaughtUp && call.kind != Kind::Renewal, "the call would end before the snapshot"),
+            (phase == Phase::Open && ends_in_time && state == State::CaughtUp && !self.keeps_stream(), "the call would end before the snapshot"),
             (phase == Phase::Held && call.rpc == "AuthStatus", "the call has no check"),
             (phase == Phase::Held && change.is_gain && change.name != "role-granted", "a call cannot be checked without its credential"),
             (phase == Phase::Held && change.wait_ms > 0 && state == State::Deposed, "the call would time out during the wait and the election"),

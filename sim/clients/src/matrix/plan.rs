@@ -145,22 +145,23 @@ impl Cell {
             },
             list(&self.caller_steps()),
         );
-        let mut plan =
-            toml::from_str(&text.replace("ROLE", role)).expect("the tables hold valid fields");
+        let kind = self.call.insufficient_permission();
+        let text = text.replace("ROLE", role).replace("KIND", kind);
+        let mut plan = toml::from_str(&text).expect("the tables hold valid fields");
         if self.call.is_v2() {
             v2::translate(&mut plan);
         }
         plan
     }
 
-    /// Whether the call begins before the change. Of a renewal in the phase `open`, only the stream does.
+    /// Whether the call begins before the change. With a kept stream, only the stream does.
     pub fn has_call_first(&self) -> bool {
         self.phase != Phase::After && !self.keeps_stream()
     }
 
-    /// Whether the call uses the keep-alive stream of the warm-up.
+    /// Whether the call uses the stream of the warm-up.
     pub fn keeps_stream(&self) -> bool {
-        (self.phase, self.call.kind) == (Phase::Open, Kind::Renewal)
+        self.phase == Phase::Open && matches!(self.call.kind, Kind::Renewal | Kind::Reuse)
     }
 
     /// Whether the member restarts or joins before the call, because no call lasts through that.
@@ -218,6 +219,7 @@ impl Cell {
         #[rustfmt::skip]
         let settings = [
             (true, "cluster.audit='reads'".to_owned()),
+            (self.call.rpc == "RangeStream" && self.phase == Phase::Open, "tuning.range_chunk_bytes=1".to_owned()),
             (has_jwts, format!("cluster.signed_tokens.ttl_s={ttl_s}")),
             (has_key_files, format!("cluster.signed_tokens.key_files={{rotations={rotations},after_ms=300}}")),
             (!has_jwts && self.change.name == "token-expired", format!("tokens.ttl_ms={SIMPLE_TTL_MS}")),
@@ -301,6 +303,10 @@ impl Cell {
                 begin("checked"),
                 format!("step='call',at='{}',until='done'", self.call.hold_point()),
             ],
+            (_, Kind::Chunks(at)) => vec![
+                begin("streaming"),
+                format!("step='call',at='{at}',until='last'"),
+            ],
             _ if self.call.is_v2() => vec![begin("checked")],
             (_, Kind::Waiter(_)) => vec![begin("committed")],
             _ => vec![begin("answered")],
@@ -367,6 +373,11 @@ impl Cell {
             if is_first { 0 } else { situation.after_ms }
         ));
         steps.extend(release);
+        if self.phase == Phase::Open && matches!(self.call.kind, Kind::Chunks(_)) {
+            // The member catches up. A later entry then shows that it has made the change visible.
+            steps.push(format!("{ROOT_LOGIN},after_ms=500,repeat=2"));
+            steps.push(format!("{MARKER},after_ms=200,label='last'"));
+        }
         steps
     }
 

@@ -2,18 +2,30 @@
 
 use super::{Cell, Phase, Staleness, State, all};
 use crate::rng::{Rng, RngPurpose};
+use gatehouse::state::RpcAuthorisationRequirement::{Known, Open};
 use std::collections::BTreeSet;
 
 /// Returns the combinations that `cell` covers. The slice has each combination that some cell covers.
 fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
     let [call, change, state, phase, credential, ..] = cell.values();
     let mut covered = vec![[change, state, credential]];
-    // A member that is behind shows most if it lacks a revocation, and has no bound that makes it wait.
+    // A member that is behind shows most if it lacks a revocation, and has no bound that makes it wait. The loss of a role
+    // passes more checks than that of a token, and a caller from before auth was enabled passes none.
+    let is_about_roles = change.starts_with("role-") || change.starts_with("permission-");
+    let needs_role = !matches!(cell.call.requirement(), Open | Known) && call != "user-get";
+    let is_deepest = is_about_roles || !needs_role && change != "auth-enabled";
+    let is_new = cell.phase == Phase::After;
     let is_telling = match cell.state {
         State::Leader | State::Follower | State::Joined => true,
         State::Lagging if cell.staleness == Staleness::Bounded => false,
-        _ => cell.phase == Phase::After && cell.revokes_access(),
+        State::Lagging => is_new && cell.revokes_access() && is_deepest,
+        _ => is_new && cell.revokes_access(),
     };
+    let lacks_gain = is_new
+        && cell.change.is_gain
+        && (cell.state, cell.staleness) == (State::Lagging, Staleness::Unbounded)
+        && (is_about_roles || !needs_role);
+    covered.extend(lacks_gain.then_some([call, state, "gain"]));
     covered.extend(is_telling.then_some([call, state, ""]));
     covered.extend(cell.revokes_access().then_some([call, phase, ""]));
     covered.extend((cell.phase == Phase::Open).then_some([call, phase, change]));
@@ -21,7 +33,8 @@ fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
 }
 
 /// Returns the slice, in the order of the whole matrix. In it, every call meets every state and every phase, every triple of
-/// change, state and credential occurs, and every stream or waiting call is open across every loss.
+/// change, state and credential occurs, and every stream or waiting call is open across every loss. Most calls also meet
+/// a gain at a lagging member.
 pub fn slice() -> Vec<Cell> {
     slice_of(all())
 }

@@ -82,5 +82,5 @@ fn slice_has_every_pair_of_call_and_state_or_phase_and_every_triple() {
         projection(&slice, &[0, 2]).len(),
         CALLS.len() * State::ALL.len()
     );
-    assert!(slice.len() < 720, "{}", slice.len());
+    assert!(slice.len() < 900, "{}", slice.len());
 }
