@@ -106,9 +106,7 @@ pub(super) fn build(
         } else {
             // The go.mod of an old checkout selects a language that is too old for the simulator's main package.
             command.arg(format!("-gcflags=-dwarf=false -lang=go{GO_RELEASE}"));
-            if is_in_foreign_workspace(package) {
-                command.env("GOWORK", "off");
-            }
+            command.env("GOWORK", workspace_of(package).unwrap_or("off".into()));
         }
         compile(command, &version, progress).map_err(|messages| match checkout {
             Some(_) => EtcdBuildError::Checkout(format!("{source} does not compile:\n{messages}")),
@@ -197,19 +195,33 @@ fn commit_of(server: &Path) -> String {
     }
 }
 
-/// Whether the go.work that applies to the directory `server` belongs to another project, in which the checkout lies.
-fn is_in_foreign_workspace(server: &Path) -> bool {
+/// Returns the workspace file for building the module `server`: the one that Go selects, or else the nearest. A file that
+/// does not use the module belongs to another project.
+fn workspace_of(server: &Path) -> Option<PathBuf> {
     let mut command = go_command();
-    let listed = command
-        .args(["list", "-m", "-f={{.Dir}}"])
-        .current_dir(server)
-        .output();
-    let is_server = |module: &str| fs::canonicalize(module).is_ok_and(|module| module == server);
-    listed.is_ok_and(|listed| {
-        listed.status.success()
-            && !String::from_utf8_lossy(&listed.stdout)
-                .lines()
-                .any(is_server)
+    let output = command.args(["env", "GOWORK"]).current_dir(server).output();
+    let selected = PathBuf::from(String::from_utf8_lossy(&output.ok()?.stdout).trim());
+    if selected == Path::new("off") {
+        return None;
+    }
+    let mut above = server.ancestors().map(|it| it.join("go.work"));
+    let mut files = [selected].into_iter().chain(above.find(|it| it.is_file()));
+    files.find(|file| uses_module(file, server))
+}
+
+/// Whether the workspace file `workspace` uses the module in `directory`. Go cannot tell if it rejects the file, for
+/// example because that asks for a later Go.
+fn uses_module(workspace: &Path, directory: &Path) -> bool {
+    let text = fs::read_to_string(workspace).unwrap_or_default();
+    text.lines().any(|line| {
+        let line = line.split("//").next().unwrap_or_default().trim();
+        let after_keyword = line.strip_prefix("use");
+        let path = after_keyword.filter(|it| it.starts_with([' ', '\t', '(']));
+        let path = path
+            .unwrap_or(line)
+            .trim_matches([' ', '\t', '(', ')', '"', '`']);
+        let module = workspace.with_file_name(path).canonicalize();
+        !path.is_empty() && module.is_ok_and(|module| module == directory)
     })
 }
 
@@ -219,6 +231,7 @@ fn go_command() -> Command {
     command.stdin(Stdio::null()).envs([
         // An overlay cannot replace the files of a toolchain that Go has downloaded.
         ("GOTOOLCHAIN", "local"),
+        ("GO111MODULE", "on"),
         ("GOFLAGS", "-buildvcs=false"),
         // An empty value would select the one from `go env -w`.
         ("GOEXPERIMENT", ","),
@@ -239,8 +252,11 @@ fn installed_go() -> Result<(PathBuf, String), EtcdBuildError> {
             "--etcd needs Go {GO_RELEASE} or later (https://go.dev/dl/), but {problem}"
         ))
     };
-    let output = go_command().args(["env", "GOROOT", "GOVERSION"]).output();
-    let output = output.map_err(|error| match error.kind() {
+    let mut command = go_command();
+    command
+        .args(["env", "GOROOT", "GOVERSION"])
+        .env("GOWORK", "off");
+    let output = command.output().map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => unusable("there is no `go` in PATH"),
         _ => unusable(&format!("`go` cannot be started: {error}")),
     })?;
@@ -307,5 +323,29 @@ fn compile(mut command: Command, version: &str, progress: &dyn Fn(&str)) -> Resu
     match child.wait() {
         Ok(status) if status.success() => Ok(()),
         _ => Err(messages[messages.len().saturating_sub(ERROR_LINES_MAX)..].join("\n")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workspace_belongs_to_a_checkout_only_if_it_uses_its_server() {
+        let root = tempfile::tempdir().unwrap();
+        let root = root.path().canonicalize().unwrap();
+        let (workspace, server) = (root.join("go.work"), root.join("user etcd/server"));
+        fs::create_dir_all(&server).unwrap();
+        for (text, expected) in [
+            ("go 1.99\nuse \"./user etcd/server\" // patched", true),
+            ("use (\n\t./missing\n\t`user etcd/server/`\n)", true),
+            (&format!("use \"{}\"", server.display()), true),
+            ("use \"./user etcd\"\n// use \"./user etcd/server\"", false),
+            ("replace a.test => \"./user etcd/server\"", false),
+            ("not a workspace (", false),
+        ] {
+            fs::write(&workspace, text).unwrap();
+            assert_eq!(uses_module(&workspace, &server), expected, "{text}");
+        }
     }
 }
