@@ -1,5 +1,5 @@
 //! Names the place of a member's crash, so that two crashes have different signatures. The name has no line number,
-//! because it must stay the same when a patch moves the code.
+//! because it must stay the same when a patch moves the code. The headline has the line.
 
 /// Parts of the names of functions that only report a panic.
 const REPORTERS: [&str; 4] = ["Logger)", ".Panic", ".Fatal", ".Assert"];
@@ -20,14 +20,7 @@ pub(super) fn place(lines: &[String]) -> Option<String> {
     if fatal.any(|line| line.contains("out of memory") || line.contains("cannot allocate")) {
         return Some("out-of-memory".to_owned());
     }
-    // etcd's scheduler recovers from the panic of a job and panics again. The first panic is deepest in the stack.
-    let first_panic = lines.iter().rposition(|line| line.starts_with("panic("));
-    let functions = lines[first_panic.unwrap_or(0)..].iter().filter_map(|line| {
-        let (function, _arguments) = line.strip_prefix("go.etcd.io/")?.rsplit_once('(')?;
-        Some(function)
-    });
-    let mut own = functions.filter(|it| !REPORTERS.iter().any(|name| it.contains(name)));
-    if let Some(function) = own.next() {
+    if let Some((function, _)) = first_own_frame(lines) {
         // The package of `raft/v3.(*raftLog).commitTo` is `raft`.
         let name = function.replace("/v3.", ".");
         let name = name.rsplit('/').next()?;
@@ -40,6 +33,33 @@ pub(super) fn place(lines: &[String]) -> Option<String> {
     (!name.is_empty()).then_some(name)
 }
 
+/// Describes a crash by its panic or fatal message and its line of source, as far as `lines` has them.
+pub(super) fn headline(lines: &[String]) -> String {
+    let mut headline = "a member crashed".to_owned();
+    let is_panic =
+        |line: &&String| line.starts_with("panic: ") || line.starts_with("fatal error: ");
+    let fatal = lines.last().filter(|line| line.starts_with("fatal "));
+    if let Some(message) = lines.iter().find(is_panic).or(fatal) {
+        headline += &format!(" with `{message}`");
+        if let Some((_, Some(line))) = first_own_frame(lines) {
+            headline += &format!(" at {line}");
+        }
+    }
+    headline
+}
+
+/// Returns the function of etcd that a stack trace blames, and its file and line.
+fn first_own_frame(lines: &[String]) -> Option<(&str, Option<&str>)> {
+    // etcd's scheduler recovers from the panic of a job and panics again. The first panic is deepest in the stack.
+    let first_panic = lines.iter().rposition(|line| line.starts_with("panic("));
+    (first_panic.unwrap_or(0)..lines.len()).find_map(|at| {
+        let (function, _arguments) = lines[at].strip_prefix("go.etcd.io/")?.rsplit_once('(')?;
+        let source = lines.get(at + 1).filter(|it| it.contains(".go:"));
+        let source = source.and_then(|it| it.trim().split(" +0x").next());
+        (!REPORTERS.iter().any(|name| function.contains(name))).then_some((function, source))
+    })
+}
+
 /// Go numbers the closures of a function, so a patch can change their names.
 fn is_closure(name: &str) -> bool {
     ["func", "gowrap", "deferwrap"].contains(&name.trim_end_matches(|c: char| c.is_ascii_digit()))
@@ -48,6 +68,28 @@ fn is_closure(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::place;
+    use crate::findings::PlanFailure;
+    use gatehouse_judge::verdict::Verdict;
+
+    #[test]
+    fn headline_of_a_crash_has_its_panic_and_line() {
+        for (text, expected) in [
+            (
+                "panic: bad\ngo.etcd.io/log.Panicf()\n    log.go:1 +0x2\ngo.etcd.io/mvcc.put()\n    mvcc/kv.go:12 +0x1f",
+                " with `panic: bad` at mvcc/kv.go:12",
+            ),
+            ("panic: bad\ngo.etcd.io/mvcc.put()", " with `panic: bad`"),
+            ("info open\nfatal no file", " with `fatal no file`"),
+            ("info stopped", ""),
+        ] {
+            let crash = Verdict {
+                explanation: text.lines().map(str::to_owned).collect(),
+                ..Verdict::ok()
+            };
+            let failures = PlanFailure::all_of(&[], &crash, Some(&crash));
+            assert_eq!(failures[0].headline, format!("a member crashed{expected}"));
+        }
+    }
 
     #[test]
     fn crash_is_named_by_its_first_function_of_etcd_or_by_its_message() {

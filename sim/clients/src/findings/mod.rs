@@ -102,7 +102,11 @@ impl PlanFailure {
             Some(crash) => {
                 let place = crash::place(&crash.explanation).map(|place| format!("/{place}"));
                 let signature = CRASH.to_owned() + &place.unwrap_or_default();
-                Some(no_progress(&signature, "a member crashed", crash))
+                Some(no_progress(
+                    &signature,
+                    &crash::headline(&crash.explanation),
+                    crash,
+                ))
             }
             None => (verdict.kind == VerdictKind::Stuck)
                 .then(|| no_progress(STUCK, "the cluster stopped serving", verdict)),
