@@ -19,6 +19,7 @@ pub(super) enum RunCondition {
     Compaction,
     Defragmentation,
     Promotion,
+    Removal,
     ForcedNewCluster,
     /// A grant of a permission that covers no key.
     EmptyGrant,
@@ -62,6 +63,7 @@ impl RunConditions {
                 _ => {}
             }
         }
+        met.extend((removals > 0).then_some(RunCondition::Removal));
         met.extend((removals + 1 >= history.header.members).then_some(RunCondition::OneVoter));
         met.extend(calls::read(history).values().filter_map(condition_of));
         RunConditions(Some(met))
@@ -87,6 +89,7 @@ fn condition_of(call: &calls::Call<'_>) -> Option<RunCondition> {
         (Op::Defragment {}, _) => Some(RunCondition::Defragmentation),
         (Op::MemberAdd { .. }, _) => Some(RunCondition::SeveralMembers),
         (Op::MemberPromote { .. }, _) => Some(RunCondition::Promotion),
+        (Op::MemberRemove { .. }, _) => Some(RunCondition::Removal),
         (op, Some(Outcome::Ok(reply))) => {
             (op.as_watch()?.start_revision > reply.revision).then_some(RunCondition::FutureWatch)
         }

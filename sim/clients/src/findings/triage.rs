@@ -2,13 +2,16 @@
 //! the conditions of its run.
 
 use super::conditions::{RunCondition, RunConditions};
-use super::signatures::{PLAN, STUCK};
+use super::signatures::{CRASH, PLAN, STUCK};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 /// etcd's instructions for reporting a vulnerability in private.
 const SECURITY_POLICY: &str = "https://github.com/etcd-io/etcd/blob/main/security/README.md";
+
+/// A search of etcd's open issues, to which a word can be appended.
+const OPEN_ISSUES: &str = "https://github.com/etcd-io/etcd/issues?q=is:issue+is:open+";
 
 /// The detail that ends a signature if the member had installed a snapshot. A bug need not depend on that.
 const AFTER_SNAPSHOT: &str = "/after-snapshot";
@@ -78,7 +81,7 @@ impl Triage {
         let best = each.min_by_key(|triage| triage.status);
         let mut best = best.expect("a split yields at least one part");
         if version.contains(", ") && best.status == TriageStatus::NotKnown {
-            let NextStep { label, advice } = NextStep::on_mixed_releases().or_check_plan(signature);
+            let NextStep { label, advice } = NextStep::on_mixed_releases().after_checks(signature);
             best.label = format!("not known: {label}");
             best.advice = format!("not a known finding on etcd {version}; {advice}");
         }
@@ -87,7 +90,7 @@ impl Triage {
 
     fn on_release(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
         let release = parse_release(version);
-        let next_step = NextStep::on(version).or_check_plan(signature);
+        let next_step = NextStep::on(version).after_checks(signature);
         let names = [Some(signature), signature.strip_suffix(AFTER_SNAPSHOT)];
         let advisories = names.into_iter().flatten().flat_map(|name| {
             PUBLISHED.advisory.iter().filter(move |advisory| {
@@ -130,8 +133,19 @@ struct NextStep {
 }
 
 impl NextStep {
-    /// Puts a check of the plan first if a mistake in the plan can cause `signature`.
-    fn or_check_plan(self, signature: &str) -> NextStep {
+    /// Puts a search of etcd's open issues first if `signature` is a crash in a function, because such reports quote the
+    /// stack trace. Puts a check of the plan first if a mistake in the plan can cause `signature`.
+    fn after_checks(self, signature: &str) -> NextStep {
+        let place = signature.strip_prefix(CRASH);
+        if let Some((_, function)) = place.and_then(|it| it.rsplit_once('.')) {
+            return NextStep {
+                label: "search the open issues".to_owned(),
+                advice: format!(
+                    "search etcd's open issues ({OPEN_ISSUES}{function}), and if none has this crash, {}",
+                    self.advice
+                ),
+            };
+        }
         let mistake = match signature.split('/').next() {
             Some(PLAN) => "expects the right outcome",
             _ if signature == STUCK => "leaves a quorum, and no alarm",
@@ -250,7 +264,6 @@ fn parse_release(version: &str) -> Option<[u64; 3]> {
 mod tests {
     use super::TriageStatus::{Known, NotKnown, PossibleRegression, Unconfirmed};
     use super::*;
-    use crate::findings::signatures::CRASH;
     use gatehouse_judge::live::{covers, is_known_signature};
 
     #[test]
@@ -321,6 +334,18 @@ mod tests {
             let triage = Triage::in_run("order/none/lost-write", version, &conditions);
             assert!(triage.advice.contains(advice), "{triage:?}");
         }
+    }
+
+    #[test]
+    fn crash_is_compared_with_open_issues() {
+        let crash = "member/crash/membership.RaftCluster.IsLocalMemberLearner";
+        let triage = |met| Triage::in_run(crash, "3.7.5", &RunConditions(Some([met].into())));
+        let known = triage(RunCondition::Removal).advice;
+        assert!(known.starts_with("matches #21966") && !known.contains(SECURITY_POLICY));
+        let other = triage(RunCondition::Restart).advice;
+        let search =
+            format!("({OPEN_ISSUES}IsLocalMemberLearner), and if none has this crash, report");
+        assert!(other.contains(&search), "{other}");
     }
 
     #[test]
