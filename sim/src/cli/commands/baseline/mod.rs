@@ -7,29 +7,28 @@
 //! finding that the baseline did not have is tried there with 30 to 400 seeds.
 
 mod cache;
+mod outcome;
 mod retries;
 
 use super::reporter::RunReporter;
 use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::options::OutputFormat;
-use crate::cli::output::json_line;
 use cache::FindingCache;
 use gatehouse_clients::findings::{PLAN, STUCK};
 use gatehouse_clients::plan::{InjectedStall, RandomRange, Stall};
 use gatehouse_clients::plural::counted;
 use gatehouse_clients::reduce::simplification::with_named_stalls;
 use gatehouse_judge::live::covers;
-use gatehouse_judge::record::{HistoryEventKind, SimulatedEtcd};
+use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
 use gatehouse_sim::plan::{self, Plan};
 use gatehouse_sim::run::{FinishedRun, RunSpec, omitted_parts, plan_hash, run, run_each};
 use gatehouse_sim::run_name;
 use gatehouse_sim::shrink::{LONGEST, after};
+use outcome::{ComparisonOutcome, NewFinding};
 use retries::{Retries, continue_unless, identities, is_complete};
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -74,38 +73,6 @@ pub(super) struct BaselineComparison<'a> {
     /// The stuck runs, less those in which the baseline ran the whole plan and was then stuck too.
     stuck_runs: BTreeSet<usize>,
     outcome: ComparisonOutcome,
-}
-
-/// The result of a comparison. It is printed as the last line of JSON, or below the table of findings.
-#[derive(Serialize)]
-pub(super) struct ComparisonOutcome {
-    baseline: SimulatedEtcd,
-    new: Vec<NewFinding>,
-    /// The findings that the baseline has too.
-    shared: Vec<String>,
-    /// The findings that only the baseline had in these plans, each with its number of runs.
-    disappeared: BTreeMap<String, u64>,
-    /// The findings that may be new or old, because the comparison was interrupted or had too little evidence.
-    untried: Vec<String>,
-    /// The parts of each plan that every run of the tested build left out.
-    unreached: BTreeMap<String, Vec<String>>,
-    /// Number of runs of the tested build in which a check could not decide.
-    undecided: u64,
-    #[serde(skip)]
-    exit: ExitStatus,
-}
-
-#[derive(Serialize)]
-struct NewFinding {
-    signature: String,
-    /// Name and seed of the plan that shows the difference.
-    scenario: String,
-    seed: u64,
-    /// The seeds with which its plan ran on the tested build, and how many of them failed.
-    seeds: usize,
-    failures: usize,
-    /// The seeds with which that plan ran on the baseline, without the finding.
-    baseline_seeds: usize,
 }
 
 impl<'a> BaselineComparison<'a> {
@@ -425,59 +392,5 @@ fn with_same_stalls(spec: &RunSpec, stalls: &[InjectedStall]) -> RunSpec {
     RunSpec {
         plan: Arc::new(with_named_stalls(&spec.plan, stalls)),
         ..spec.clone()
-    }
-}
-
-impl ComparisonOutcome {
-    /// Prints the result, and returns the command's exit status.
-    pub(super) fn print(
-        &self,
-        args: &ValidatedArgs,
-        out: &mut impl Write,
-    ) -> io::Result<ExitStatus> {
-        if args.format == OutputFormat::Json {
-            return json_line(out, self).map(|()| self.exit);
-        }
-        let found = match self.new.len() {
-            0 => "no new finding".to_owned(),
-            count => counted(count as u64, "new finding"),
-        };
-        writeln!(
-            out,
-            "\n{found} against the baseline, etcd {}",
-            self.baseline
-        )?;
-        for new in &self.new {
-            writeln!(
-                out,
-                "    new:          {} (in {} of {} seeds of its plan, and in 0 of {} on the baseline)",
-                new.signature, new.failures, new.seeds, new.baseline_seeds
-            )?;
-            writeln!(out, "                  from {} {}", new.scenario, new.seed)?;
-        }
-        for signature in &self.shared {
-            writeln!(out, "    in both:      {signature}")?;
-        }
-        for (signature, count) in &self.disappeared {
-            let runs = counted(*count, "run");
-            writeln!(
-                out,
-                "    disappeared:  {signature} (in {runs} of the baseline)"
-            )?;
-        }
-        for signature in &self.untried {
-            writeln!(out, "    undecided:    {signature} may be new or old")?;
-        }
-        for (plan, parts) in &self.unreached {
-            writeln!(
-                out,
-                "    undecided:    every run of {plan} left out {}",
-                parts.join("; ")
-            )?;
-        }
-        if self.undecided > 0 {
-            writeln!(out, "    undecided:    {}", counted(self.undecided, "run"))?;
-        }
-        Ok(self.exit)
     }
 }
