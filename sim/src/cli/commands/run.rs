@@ -152,9 +152,10 @@ pub(crate) fn execute(
     }
     if let Some(comparison) = comparison {
         let work = |number: usize| work[number].clone();
-        let outcome = comparison.finish(&work, &mut report, true, &|| interrupt.is_set())?;
+        let mut outcome = comparison.finish(&work, &mut report, true, &|| interrupt.is_set())?;
         report.finish()?;
-        return Ok(outcome.print(args, out)?.worse(least_exit));
+        outcome.exit = outcome.exit.worse(least_exit);
+        return Ok(outcome.print(args, out)?);
     }
     let totals = totals(&report, runs, auth_decisions);
     let (has_bug, has_races) = (

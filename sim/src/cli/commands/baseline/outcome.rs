@@ -6,7 +6,8 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::record::SimulatedEtcd;
-use serde::Serialize;
+use gatehouse_judge::verdict::VerdictKind;
+use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
@@ -25,8 +26,21 @@ pub(crate) struct ComparisonOutcome {
     pub(super) unreached: BTreeMap<String, Vec<String>>,
     /// Number of runs of the tested build in which a check could not decide.
     pub(super) undecided: u64,
-    #[serde(skip)]
-    pub(super) exit: ExitStatus,
+    #[serde(rename = "verdict", serialize_with = "serialize_verdict")]
+    pub(crate) exit: ExitStatus,
+}
+
+fn serialize_verdict<S: Serializer>(exit: &ExitStatus, serializer: S) -> Result<S::Ok, S::Error> {
+    let verdict = match exit {
+        ExitStatus::Success => VerdictKind::Ok,
+        ExitStatus::Violation => VerdictKind::Violation,
+        ExitStatus::Stuck => VerdictKind::Stuck,
+        ExitStatus::Nondeterminism => VerdictKind::Nondeterminism,
+        ExitStatus::Undecided | ExitStatus::Untestable | ExitStatus::Usage => {
+            VerdictKind::Undecided
+        }
+    };
+    verdict.serialize(serializer)
 }
 
 #[derive(Serialize)]
