@@ -78,8 +78,13 @@ pub(crate) fn json_run(
     out: &mut impl Write,
     run: &FinishedRun,
     history: Option<&Path>,
+    has_baseline: bool,
 ) -> io::Result<()> {
-    json_line(out, &run_line(run, history))
+    let mut line = run_line(run, history);
+    if has_baseline {
+        line.triage.values_mut().for_each(Triage::defer_to_baseline);
+    }
+    json_line(out, &line)
 }
 
 /// Returns the line of [`json_run`] for a file of results, which also has the CPU time.

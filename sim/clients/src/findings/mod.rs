@@ -1,5 +1,6 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
+mod baseline;
 mod conditions;
 mod crash;
 mod signatures;
@@ -230,6 +231,9 @@ pub struct FindingRow {
     reproduction: Reproduction,
     #[serde(skip_serializing_if = "Option::is_none")]
     triage: Option<Triage>,
+    /// Whether a baseline lacks this finding, at least in one plan.
+    #[serde(skip)]
+    is_new: bool,
 }
 
 /// The failures of all plans so far, with one row per signature (identifier of a cause). `Display` prints the table.
@@ -263,6 +267,7 @@ impl FindingTable {
             example_impact: None,
             reproduction: Reproduction::default(),
             triage: None,
+            is_new: false,
         });
         // The row shows the run that published bugs explain least, so that they do not hide another bug.
         let triage = self.etcd_version.as_ref().map(|it| failure.triage(it));
@@ -291,27 +296,6 @@ impl FindingTable {
         })
     }
 
-    /// Notes in the triage of `signature` that a baseline lacks this finding.
-    pub fn mark_as_new(&mut self, signature: &str) {
-        let row = self.rows.get_mut(signature);
-        if let Some(triage) = row.and_then(|row| row.triage.as_mut()) {
-            "new: not in the baseline".clone_into(&mut triage.label);
-            triage.advice.insert_str(0, "not in the baseline; ");
-        }
-    }
-
-    /// Notes in the triage of `signature` that a baseline lacks this finding in `plan`, which need not be the row's example.
-    pub fn mark_as_new_in(&mut self, signature: &str, plan: &str) {
-        let row = self.rows.get_mut(signature);
-        if let Some(triage) = row.and_then(|row| row.triage.as_mut()) {
-            triage.label = format!("new in {plan}");
-            triage.advice = format!(
-                "new in {plan}; the example below may show an older bug: {}",
-                triage.advice
-            );
-        }
-    }
-
     /// Stores the files and commands that reproduce `failure`. If a shrunk plan is already stored for this cause, only a
     /// smaller shrunk plan or a more severe failure replaces it. Returns the reproduction that is not kept.
     pub fn set_reproduction(
@@ -333,10 +317,10 @@ impl FindingTable {
         mem::replace(&mut row.reproduction, reproduction)
     }
 
-    /// Returns the rows with the most severe first. Rows of equal severity are in the order in which they were found.
+    /// Returns the rows with the new findings first, and then by severity and the order in which they were found.
     pub fn ranked(&self) -> Vec<&FindingRow> {
         let mut rows: Vec<&FindingRow> = self.rows.values().collect();
-        rows.sort_by_key(|row| (row.impact, row.found_after_ms));
+        rows.sort_by_key(|row| (!row.is_new, row.impact, row.found_after_ms));
         rows
     }
 }

@@ -13,6 +13,9 @@ const SECURITY_POLICY: &str = "https://github.com/etcd-io/etcd/blob/main/securit
 /// A search of etcd's open issues, to which a word can be appended.
 const OPEN_ISSUES: &str = "https://github.com/etcd-io/etcd/issues?q=is:issue+is:open+";
 
+/// The condition before the advice for an unknown finding on a checkout.
+const UNLESS_OWN_CHANGES: &str = "unless your own changes cause it, ";
+
 /// The detail that ends a signature if the member had installed a snapshot. A bug need not depend on that.
 const AFTER_SNAPSHOT: &str = "/after-snapshot";
 
@@ -88,6 +91,17 @@ impl Triage {
         best
     }
 
+    /// Words the advice for a finding that is compared with a baseline, which tells whether the user's changes cause it.
+    pub fn defer_to_baseline(&mut self) {
+        self.advice = (self.advice).replace(UNLESS_OWN_CHANGES, "if the baseline has it too, ");
+    }
+
+    pub(super) fn mark_as_shared(&mut self) {
+        let advice = self.advice.replace(UNLESS_OWN_CHANGES, "");
+        self.advice = format!("in the baseline too; {advice}");
+        self.label.insert_str(0, "in both; ");
+    }
+
     fn on_release(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
         let release = parse_release(version);
         let next_step = NextStep::on(version).after_checks(signature);
@@ -112,7 +126,7 @@ impl Triage {
                 advice: match release {
                     Some(_) => format!("not a known finding on etcd {version}; {advice}"),
                     None => {
-                        format!("not a known finding; unless your own changes cause it, {advice}")
+                        format!("not a known finding; {UNLESS_OWN_CHANGES}{advice}")
                     }
                 },
             };

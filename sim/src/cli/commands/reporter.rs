@@ -105,7 +105,12 @@ impl<'r, W: Write> RunReporter<'r, W> {
         let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_in_table;
         match self.args.format {
             OutputFormat::Json => {
-                json_run(self.out, run, history.as_deref())?;
+                json_run(
+                    self.out,
+                    run,
+                    history.as_deref(),
+                    self.args.baseline.is_some(),
+                )?;
                 self.out.flush()?;
             }
             OutputFormat::Text if is_shown => {

@@ -148,6 +148,10 @@ impl<'a> BaselineComparison<'a> {
                 Classification::Undecided => self.outcome.untried.push(signature),
             }
         }
+        let shared = self.outcome.shared.iter().map(|it| bare(it));
+        for signature in BTreeSet::from_iter(shared) {
+            report.findings.mark_as_shared(signature);
+        }
         let counts = old
             .into_iter()
             .map(|(name, runs)| (name, runs.len() as u64));
@@ -243,7 +247,7 @@ impl<'a> BaselineComparison<'a> {
         shrinks: bool,
     ) -> Result<Classification, CommandError> {
         let signature = retries.signature;
-        let bare = signature.split(' ').next().unwrap_or_default();
+        let bare = bare(signature);
         let plan_of = |number: &usize| plan_hash(&work(*number).plan);
         let mut compared: BTreeSet<_> = old_runs.iter().map(plan_of).collect();
         let mut result = Classification::Shared;
@@ -300,7 +304,7 @@ impl<'a> BaselineComparison<'a> {
             return Ok(Classification::Undecided);
         }
         let mut failed = run(&original.plan, original.seed, &original.options);
-        let bare = signature.split(' ').next().unwrap_or_default();
+        let bare = bare(signature);
         failed.focus_on(bare);
         let mut spec = with_same_stalls(original, &failed.notes.stalls);
         let mut baseline = self.on_baseline_with_same_stalls(&spec);
@@ -377,6 +381,11 @@ impl<'a> BaselineComparison<'a> {
             }
         }
     }
+}
+
+/// Returns the signature with which one of the [`identities`] of a run begins.
+fn bare(identity: &str) -> &str {
+    identity.split(' ').next().unwrap_or_default()
 }
 
 /// Returns the sites that etcd passes in a run.

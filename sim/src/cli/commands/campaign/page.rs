@@ -101,8 +101,11 @@ impl Campaign {
         if let Some(signature) = group.finding {
             let builds = group.runs.iter().filter_map(|run| run.etcd.as_ref());
             for version in BTreeSet::from_iter(builds.map(|etcd| etcd.versions())) {
-                let advice = Triage::in_run(signature, &version, &conditions).advice;
-                example.headline += &format!(". On {version}: {advice}");
+                let mut triage = Triage::in_run(signature, &version, &conditions);
+                if args.baseline.is_some() {
+                    triage.defer_to_baseline();
+                }
+                example.headline += &format!(". On {version}: {}", triage.advice);
             }
         }
         let minimised = group.runs.iter().filter_map(|run| {

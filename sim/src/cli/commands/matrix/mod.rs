@@ -148,7 +148,7 @@ fn run_cells(
         }
         progress.advance(|| format!("; {failed} failed"));
         if args.format == OutputFormat::Json {
-            json_run(out, &run, history.as_deref())?;
+            json_run(out, &run, history.as_deref(), false)?;
         }
         Ok(())
     };
