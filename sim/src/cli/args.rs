@@ -305,11 +305,11 @@ impl SimulatorArgs {
         fits.then_some(()).ok_or_else(|| problem.to_owned())
     }
 
-    /// Returns the value of `--baseline`.
-    pub(crate) fn baseline(&self) -> Option<&str> {
+    /// Returns the options for a baseline, if the command accepts them.
+    pub(crate) fn baseline(&self) -> Option<&BaselineOptions> {
         match self.command.as_ref()? {
             SimulatorCommand::Run { baseline, .. }
-            | SimulatorCommand::Fuzz(FuzzArgs { baseline, .. }) => baseline.baseline.as_deref(),
+            | SimulatorCommand::Fuzz(FuzzArgs { baseline, .. }) => Some(baseline),
             _ => None,
         }
     }

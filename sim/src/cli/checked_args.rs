@@ -30,6 +30,8 @@ pub(crate) struct ValidatedArgs {
     pub(crate) etcd: Option<Arc<Etcd>>,
     /// The etcd whose findings do not count as failures.
     pub(crate) baseline: Option<Arc<Etcd>>,
+    /// Whether a comparison with the baseline continues after the first new finding.
+    pub(crate) all_findings: bool,
     /// Whether to check only the general correctness properties, which apply to every run. If true, the expected
     /// outcomes that a scenario states for its own steps are not checked.
     pub(crate) general: bool,
@@ -84,6 +86,7 @@ impl ValidatedArgs {
             bug_name: server.bug.clone(),
             etcd: etcd.etcd.as_ref().map(prepare).transpose()?,
             baseline: None,
+            all_findings: false,
             general: server.general,
             jobs: jobs.jobs.map_or_else(cores, usize::from),
             format: output.format,

@@ -115,8 +115,11 @@ fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, 
         set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;
     }
     let mut checked = ValidatedArgs::new(&options)?;
-    if let Some(source) = args.baseline() {
+    if let Some(comparison) = args.baseline()
+        && let Some(source) = &comparison.baseline
+    {
         checked.add_baseline(source, &options)?;
+        checked.all_findings = comparison.all_findings;
     }
     let mut stored_failure = None;
     if let Some(

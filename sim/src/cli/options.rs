@@ -61,12 +61,15 @@ pub(crate) struct EtcdOptions {
     pub(crate) rules: Option<RuleSet>,
 }
 
-/// Command-line option that compares two builds of etcd.
+/// Command-line options that compare two builds of etcd.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct BaselineOptions {
     /// Runs the same plans on this etcd too, and fails only for findings that it lacks
     #[arg(long, value_name = "VERSION|PATH", requires = "etcd")]
     pub(crate) baseline: Option<String>,
+    /// Continues the comparison after the first new finding
+    #[arg(long, requires = "baseline")]
+    pub(crate) all_findings: bool,
 }
 
 /// Command-line option that sets the number of simulation runs to execute in parallel.

@@ -160,32 +160,30 @@ pub(crate) fn execute(
         }
     };
     let interrupt = InterruptFlag::install()?;
-    let mut comparison = BaselineComparison::new(args);
-    // The baseline takes the other half of the time.
-    let (start, builds) = (Instant::now(), 1 + u32::from(comparison.is_some()));
-    let is_timed_out = || {
-        session
-            .minutes
-            .is_some_and(|time_limit| start.elapsed() >= time_limit / builds)
-    };
+    let is_interrupted = || interrupt.is_set();
+    let mut comparison = BaselineComparison::new(args, &work, !session.no_shrink, &is_interrupted);
+    let start = Instant::now();
+    let is_timed_out = || session.minutes.is_some_and(|it| start.elapsed() >= it);
     let should_stop = || is_timed_out() || interrupt.is_set();
     let mut handler = FuzzResultHandler::new(session, args, results, &should_stop);
-    let (mut last, mut handled, mut runs) = (None, Ok(()), done);
+    let (mut last, mut handled, mut runs, mut is_decided) = (None, Ok(()), done, false);
     run_each(total - done, work, args.jobs, |run| {
-        comparison.iter_mut().for_each(|it| it.add(&run));
         (last, runs) = (Some(run.seed), runs + 1);
         handled = handler.handle(&mut report, &run);
-        match handled.is_err() || should_stop() {
+        if let (Ok(()), Some(comparison)) = (&handled, &mut comparison) {
+            handled = comparison.add(&run, &mut report);
+            is_decided = comparison.is_decided();
+        }
+        match handled.is_err() || is_decided || should_stop() {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
     });
     handled?;
-    session.record(args, (runs == total || is_timed_out()).then_some(runs))?;
+    let is_finished = runs == total || is_decided || is_timed_out();
+    session.record(args, is_finished.then_some(runs))?;
     report.is_interrupted = runs < total && interrupt.is_set();
-    let is_interrupted = || interrupt.is_set();
-    let outcome =
-        comparison.map(|it| it.finish(&work, &mut report, !session.no_shrink, &is_interrupted));
+    let outcome = comparison.map(|it| it.finish(&mut report));
     let (made, failed) = (report.count_runs(runs), report.table.failed);
     let totals = format!("{made}, {failed} not ok");
     let (outcome, exit) = (outcome.transpose()?, report.finish()?);

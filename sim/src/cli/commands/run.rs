@@ -125,9 +125,10 @@ pub(crate) fn execute(
         .collect();
     let (interrupt, mut files) = (InterruptFlag::install()?, files.iter().zip(&work));
     let (mut stored, mut auth_decisions) = (Ok(()), 0);
-    let mut comparison = BaselineComparison::new(args);
+    let (spec_of, is_interrupted) = (|number: usize| work[number].clone(), || interrupt.is_set());
+    let mut comparison = BaselineComparison::new(args, &spec_of, true, &is_interrupted);
+    let mut is_decided = false;
     run_all(&work, args.jobs, |run| {
-        comparison.iter_mut().for_each(|it| it.add(&run));
         let (file, spec) = files
             .next()
             .expect("`run_all` yields one result per requested run, in order");
@@ -136,14 +137,18 @@ pub(crate) fn execute(
         }
         auth_decisions += run.auth_decisions();
         stored = add_run(&mut report, &run, (file, &spec.plan), may_be_edited);
-        match stored.is_err() || interrupt.is_set() {
+        if let (Ok(()), Some(comparison)) = (&stored, &mut comparison) {
+            stored = comparison.add(&run, &mut report);
+            is_decided = comparison.is_decided();
+        }
+        match stored.is_err() || is_decided || interrupt.is_set() {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
     });
     stored?;
     let (runs, mut least_exit) = (work.len() - files.len(), ExitStatus::Success);
-    if runs < work.len() {
+    if runs < work.len() && !is_decided {
         (least_exit, report.is_interrupted) = (ExitStatus::Undecided, true);
         report.warn(
             &format!("interrupted after {runs} of {} runs", work.len()),
@@ -151,8 +156,7 @@ pub(crate) fn execute(
         );
     }
     if let Some(comparison) = comparison {
-        let work = |number: usize| work[number].clone();
-        let mut outcome = comparison.finish(&work, &mut report, true, &|| interrupt.is_set())?;
+        let mut outcome = comparison.finish(&mut report)?;
         report.finish()?;
         outcome.exit = outcome.exit.worse(least_exit);
         return Ok(outcome.print(args, out)?);

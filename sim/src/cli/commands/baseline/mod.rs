@@ -5,6 +5,9 @@
 //! Two bugs can share a signature, so a finding that both builds have is also compared plan by plan.
 //! It is new if one plan shows it in at least 7 of 10 seeds on the tested build, and in none of 30 on the baseline. A
 //! finding that the baseline did not have is tried there with 30 to 400 seeds.
+//!
+//! A finding is classified when it appears, after the baseline has caught up with the tested build. A new finding is
+//! final, and ends the command unless it has `--all-findings`. Later runs can change any other classification.
 
 mod cache;
 mod outcome;
@@ -53,21 +56,47 @@ const FAILURES_MIN: usize = 5;
 const RELIABLE_SEEDS: usize = 10;
 const RELIABLE_PASSES_MAX: usize = 3;
 
+/// Number of runs after which the baseline catches up even if no signature has appeared for the first time. Smaller batches
+/// would leave processors idle. It is independent of `--jobs`, which must not affect a result.
+const BATCH_RUNS: usize = 16;
+
 /// The numbers of the runs with each finding.
 type RunsByFinding = BTreeMap<String, Vec<usize>>;
 
+#[derive(Clone, PartialEq)]
 enum Classification {
     New(NewFinding),
     Shared,
     Undecided,
 }
 
-/// Collects the findings of the tested build, and then compares them with the baseline's.
+/// A comparison of one plan on both builds, with further seeds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Trial {
+    /// The first plan with a finding that the baseline has not had. It is shrunk first.
+    FirstPlan,
+    /// The plan of the run with this number, if it fails reliably.
+    ReliablePlan(usize),
+}
+
+/// Compares the findings of the tested build with the baseline's, while the tested build runs.
 pub(super) struct BaselineComparison<'a> {
     args: &'a ValidatedArgs,
     baseline: &'a Arc<Etcd>,
+    work: &'a (dyn Fn(usize) -> RunSpec + Sync),
+    shrinks: bool,
+    is_interrupted: &'a dyn Fn() -> bool,
+    cache: FindingCache,
     runs: usize,
+    /// The hash of the plan of each run up to which the baseline has caught up.
+    plans: Vec<String>,
     findings: RunsByFinding,
+    baseline_findings: RunsByFinding,
+    /// The findings of the runs that the baseline is behind, in the order of their appearance.
+    pending: Vec<String>,
+    classified: BTreeMap<String, Classification>,
+    /// The result of each trial of each finding, so that classifying it again repeats none.
+    trials: BTreeMap<(String, Trial), Classification>,
     /// The stalls of each run that has a finding.
     stalls: BTreeMap<usize, Vec<InjectedStall>>,
     /// The stuck runs, less those in which the baseline ran the whole plan and was then stuck too.
@@ -76,14 +105,29 @@ pub(super) struct BaselineComparison<'a> {
 }
 
 impl<'a> BaselineComparison<'a> {
-    /// Returns `None` if the command has no baseline.
-    pub(super) fn new(args: &'a ValidatedArgs) -> Option<BaselineComparison<'a>> {
+    /// Returns `None` if the command has no baseline. `work` returns the run with a number, in the order in which the runs
+    /// are added. The plan of a new finding is shrunk if `shrinks` is set.
+    pub(super) fn new(
+        args: &'a ValidatedArgs,
+        work: &'a (dyn Fn(usize) -> RunSpec + Sync),
+        shrinks: bool,
+        is_interrupted: &'a dyn Fn() -> bool,
+    ) -> Option<BaselineComparison<'a>> {
         let baseline = args.baseline.as_ref()?;
         Some(BaselineComparison {
             args,
             baseline,
+            work,
+            shrinks,
+            is_interrupted,
+            cache: FindingCache::open(baseline).unwrap_or_default(),
             runs: 0,
+            plans: Vec::new(),
             findings: BTreeMap::new(),
+            baseline_findings: BTreeMap::new(),
+            pending: Vec::new(),
+            classified: BTreeMap::new(),
+            trials: BTreeMap::new(),
             stalls: BTreeMap::new(),
             stuck_runs: BTreeSet::new(),
             outcome: ComparisonOutcome {
@@ -108,11 +152,18 @@ impl<'a> BaselineComparison<'a> {
         parts.retain(|part| omitted.contains(part) && !unsupported.contains(part));
     }
 
-    /// Adds the next run of the tested build.
-    pub(super) fn add(&mut self, run: &FinishedRun) {
+    /// Adds the next run of the tested build, which `report` must have already, and classifies the findings that are due.
+    pub(super) fn add<W: Write>(
+        &mut self,
+        run: &FinishedRun,
+        report: &mut RunReporter<'_, W>,
+    ) -> Result<(), CommandError> {
+        let mut is_first = false;
         for finding in identities(run) {
             self.stuck_runs
                 .extend((finding == STUCK).then_some(self.runs));
+            is_first |= !self.findings.contains_key(&finding);
+            self.pending.push(finding.clone());
             self.findings.entry(finding).or_default().push(self.runs);
             self.stalls.insert(self.runs, run.notes.stalls.clone());
         }
@@ -122,28 +173,77 @@ impl<'a> BaselineComparison<'a> {
             self.outcome.exit = self.outcome.exit.worse(ExitStatus::of(other.kind));
         }
         self.runs += 1;
+        if is_first || self.runs - self.plans.len() >= BATCH_RUNS {
+            self.run_baseline(report, is_first);
+            self.classify_pending(report)?;
+        }
+        Ok(())
     }
 
-    /// Runs the baseline and classifies the findings. `work` returns the run with a number, as it was added. The plan of
-    /// a new finding is shrunk if `shrinks` is set.
-    pub(super) fn finish<W: Write>(
-        mut self,
-        work: &(dyn Fn(usize) -> RunSpec + Sync),
+    /// Whether a new finding has made further runs unnecessary.
+    pub(super) fn is_decided(&self) -> bool {
+        !self.args.all_findings && !self.outcome.new.is_empty()
+    }
+
+    /// Classifies the pending findings, and reports each change at once.
+    fn classify_pending<W: Write>(
+        &mut self,
         report: &mut RunReporter<'_, W>,
-        shrinks: bool,
-        is_interrupted: &dyn Fn() -> bool,
-    ) -> Result<ComparisonOutcome, CommandError> {
-        let mut old = self.run_baseline(work, report, is_interrupted);
-        for (signature, runs) in std::mem::take(&mut self.findings) {
-            let old_runs = old.remove(&signature).unwrap_or_default();
+    ) -> Result<(), CommandError> {
+        let mut pending = std::mem::take(&mut self.pending);
+        // Those that the baseline has not had are most likely new.
+        pending.sort_by_key(|it| self.baseline_findings.contains_key(it));
+        for signature in pending {
+            if let Some(Classification::New(_)) = self.classified.get(&signature) {
+                continue;
+            }
             let mut retries = Retries {
                 signature: &signature,
                 jobs: self.args.jobs,
                 report,
-                is_interrupted,
+                is_interrupted: self.is_interrupted,
             };
-            match self.classify((&runs, &old_runs), work, &mut retries, shrinks)? {
-                Classification::New(new) => self.outcome.new.push(new),
+            let result = self.classify(&mut retries)?;
+            if self.classified.get(&signature) != Some(&result) {
+                retries.note(&match &result {
+                    Classification::New(new) => format!("new: {new}: {}", new.headline),
+                    Classification::Shared => format!("in both: {signature}"),
+                    Classification::Undecided => format!("undecided so far: {signature}"),
+                });
+            }
+            if let Classification::New(new) = &result {
+                self.outcome.new.push(new.clone());
+            }
+            self.classified.insert(signature, result);
+        }
+        Ok(())
+    }
+
+    /// Runs the rest of the plans on the baseline, and classifies all findings with its results.
+    pub(super) fn finish<W: Write>(
+        mut self,
+        report: &mut RunReporter<'_, W>,
+    ) -> Result<ComparisonOutcome, CommandError> {
+        if self.is_decided() {
+            let runs = counted(self.runs as u64, "run");
+            let note =
+                format!("stopped at the first new finding, after {runs}; --all-findings continues");
+            report.warn(&note, ExitStatus::Success);
+        }
+        self.run_baseline(report, true);
+        self.pending = self.findings.keys().cloned().collect();
+        self.classify_pending(report)?;
+        for (signature, result) in std::mem::take(&mut self.classified) {
+            let is_old = self.baseline_findings.remove(&signature).is_some();
+            let first = self.trials.get(&(signature.clone(), Trial::FirstPlan));
+            match &result {
+                Classification::New(_) if !is_old && first == Some(&result) => {
+                    report.findings.mark_as_new(bare(&signature));
+                }
+                Classification::New(new) => {
+                    let plan = format!("{} {}", new.scenario, new.seed);
+                    report.findings.mark_as_new_in(bare(&signature), &plan);
+                }
                 Classification::Shared => self.outcome.shared.push(signature),
                 Classification::Undecided => self.outcome.untried.push(signature),
             }
@@ -152,9 +252,8 @@ impl<'a> BaselineComparison<'a> {
         for signature in BTreeSet::from_iter(shared) {
             report.findings.mark_as_shared(signature);
         }
-        let counts = old
-            .into_iter()
-            .map(|(name, runs)| (name, runs.len() as u64));
+        let only_old = self.baseline_findings.into_iter();
+        let counts = only_old.map(|(name, runs)| (name, runs.len() as u64));
         self.outcome.disappeared = counts.collect();
         // This signature names no cause, so one stuck run of the baseline does not explain another.
         let stuck = self.outcome.shared.extract_if(.., |signature| {
@@ -168,37 +267,33 @@ impl<'a> BaselineComparison<'a> {
         Ok(self.outcome)
     }
 
-    /// Returns the findings that the baseline has in the same runs.
-    fn run_baseline<W: Write>(
-        &mut self,
-        work: &(dyn Fn(usize) -> RunSpec + Sync),
-        report: &mut RunReporter<'_, W>,
-        is_interrupted: &dyn Fn() -> bool,
-    ) -> RunsByFinding {
-        let mut runs = RunsByFinding::new();
+    /// Makes the runs on the baseline that it is behind the tested build.
+    fn run_baseline<W: Write>(&mut self, report: &mut RunReporter<'_, W>, announces: bool) {
+        let mut runs = std::mem::take(&mut self.baseline_findings);
         let mut add = |number: usize, findings: &[String]| {
             for finding in findings {
                 runs.entry(finding.clone()).or_default().push(number);
             }
         };
-        let mut cache = FindingCache::open(self.baseline).unwrap_or_default();
-        let mut missing = Vec::new();
-        for number in 0..self.runs {
-            let key = FindingCache::key(&self.on_baseline(work(number)));
-            match cache.get(key) {
+        let (behind, mut missing) = (self.plans.len()..self.runs, Vec::new());
+        for number in behind.clone() {
+            let spec = (self.work)(number);
+            self.plans.push(plan_hash(&spec.plan));
+            let key = FindingCache::key(&on_baseline(self.baseline, spec));
+            match self.cache.get(key) {
                 Some(findings) => add(number, findings),
                 None => missing.push((number, key)),
             }
         }
-        let (plans, cached) = (
-            counted(missing.len() as u64, "plan"),
-            self.runs - missing.len(),
-        );
-        let note = format!("running {plans} on the baseline ({cached} cached)");
-        report.warn(&note, ExitStatus::Success);
-        let on_baseline = |index: usize| self.on_baseline(work(missing[index].0));
+        if announces && !behind.is_empty() {
+            let plans = counted(missing.len() as u64, "plan");
+            let cached = behind.len() - missing.len();
+            let note = format!("running {plans} on the baseline ({cached} cached)");
+            report.warn(&note, ExitStatus::Success);
+        }
+        let work = |index: usize| on_baseline(self.baseline, (self.work)(missing[index].0));
         let (mut finished, mut stuck) = (missing.iter(), Vec::new());
-        run_each(missing.len(), on_baseline, self.args.jobs, |run| {
+        run_each(missing.len(), work, self.args.jobs, |run| {
             let (number, key) = finished.next().expect("each run has one result, in order");
             let findings = identities(&run);
             add(*number, &findings);
@@ -210,25 +305,17 @@ impl<'a> BaselineComparison<'a> {
             }
             // A lack of memory or CPU time on this machine can end a run.
             if is_complete(&run) {
-                cache.store(*key, &findings);
+                self.cache.store(*key, &findings);
             }
-            continue_unless(is_interrupted())
+            continue_unless((self.is_interrupted)())
         });
         self.stuck_runs.retain(|number| !stuck.contains(number));
-        runs
-    }
-
-    fn on_baseline(&self, mut spec: RunSpec) -> RunSpec {
-        spec.options.etcd = Some(Arc::clone(self.baseline));
-        if !self.baseline.has_range_stream() {
-            remove_range_stream(Arc::make_mut(&mut spec.plan));
-        }
-        spec
+        self.baseline_findings = runs;
     }
 
     /// Returns `spec` for the baseline, where its stalls may be on other lines.
     fn on_baseline_with_same_stalls(&self, spec: &RunSpec) -> RunSpec {
-        let mut baseline = self.on_baseline(spec.clone());
+        let mut baseline = on_baseline(self.baseline, spec.clone());
         if !spec.plan.stalls.is_empty() {
             let (own, other) = (sites(spec), sites(&baseline));
             for stall in &mut Arc::make_mut(&mut baseline.plan).stalls {
@@ -238,58 +325,79 @@ impl<'a> BaselineComparison<'a> {
         baseline
     }
 
-    /// Classifies a finding that the tested build has in `runs`, and the baseline in `old_runs`.
+    /// Classifies a finding by the runs so far.
     fn classify<W: Write>(
         &mut self,
-        (runs, old_runs): (&[usize], &[usize]),
-        work: &(dyn Fn(usize) -> RunSpec + Sync),
         retries: &mut Retries<'_, '_, W>,
-        shrinks: bool,
     ) -> Result<Classification, CommandError> {
-        let signature = retries.signature;
-        let bare = bare(signature);
-        let plan_of = |number: &usize| plan_hash(&work(*number).plan);
-        let mut compared: BTreeSet<_> = old_runs.iter().map(plan_of).collect();
+        let runs = &self.findings[retries.signature];
+        let old_runs = self.baseline_findings.get(retries.signature);
+        let old_plans = old_runs.into_iter().flatten().map(|it| &self.plans[*it]);
+        let (mut compared, first) = (BTreeSet::from_iter(old_plans), runs[0]);
+        let others = runs.iter().filter(|it| compared.insert(&self.plans[**it]));
+        let mut others = Vec::from_iter(others.copied());
         let mut result = Classification::Shared;
-        if old_runs.is_empty() {
-            result = self.compare_plan(&work(runs[0]), retries, shrinks)?;
+        if old_runs.is_none() {
+            result = self.result_of(Trial::FirstPlan, retries)?;
             match result {
-                Classification::New(_) => {
-                    retries.report.findings.mark_as_new(bare);
-                    return Ok(result);
-                }
-                Classification::Undecided => compared.extend([plan_of(&runs[0])]),
+                Classification::New(_) => return Ok(result),
+                Classification::Undecided => others.retain(|number| *number != first),
                 // Shrinking may have turned a new bug into an old one, so this plan is compared again as it was.
                 Classification::Shared => {}
             }
         }
-        let others = Vec::from_iter(runs.iter().filter(|it| compared.insert(plan_of(it))));
-        for (position, number) in (1..).zip(&others) {
-            let (original, count) = (work(**number), others.len());
-            let name = format!("{} {}", original.plan.name, original.seed);
-            retries.note(&format!(
-                "comparing {signature} in {name} (plan {position} of {count})"
-            ));
-            let spec = with_same_stalls(&original, &self.stalls[*number]);
-            let own = retries.until(&spec, 1..RELIABLE_SEEDS, |it| {
-                it.runs - it.failures > RELIABLE_PASSES_MAX
-            });
-            if (retries.is_interrupted)() {
-                return Ok(Classification::Undecided);
-            }
-            if own.runs - own.failures > RELIABLE_PASSES_MAX {
-                continue;
-            }
-            match self.compare_plan(&original, retries, false)? {
+        for number in others {
+            match self.result_of(Trial::ReliablePlan(number), retries)? {
                 Classification::Shared => {}
                 Classification::Undecided => result = Classification::Undecided,
-                new @ Classification::New(_) => {
-                    retries.report.findings.mark_as_new_in(bare, &name);
-                    return Ok(new);
-                }
+                new @ Classification::New(_) => return Ok(new),
             }
         }
         Ok(result)
+    }
+
+    /// Returns the result of `trial`, and makes that trial if it is still needed.
+    fn result_of<W: Write>(
+        &mut self,
+        trial: Trial,
+        retries: &mut Retries<'_, '_, W>,
+    ) -> Result<Classification, CommandError> {
+        let key = (retries.signature.to_owned(), trial);
+        if let Some(result) = self.trials.get(&key) {
+            return Ok(result.clone());
+        }
+        let result = match trial {
+            Trial::FirstPlan if self.is_decided() => Classification::Undecided,
+            Trial::FirstPlan => {
+                let original = (self.work)(self.findings[retries.signature][0]);
+                self.compare_plan(&original, retries, self.shrinks)?
+            }
+            Trial::ReliablePlan(_) if self.is_decided() => Classification::Shared,
+            Trial::ReliablePlan(number) => self.compare_if_reliable(number, retries)?,
+        };
+        self.trials.insert(key, result.clone());
+        Ok(result)
+    }
+
+    fn compare_if_reliable<W: Write>(
+        &mut self,
+        number: usize,
+        retries: &mut Retries<'_, '_, W>,
+    ) -> Result<Classification, CommandError> {
+        if (self.is_interrupted)() {
+            return Ok(Classification::Undecided);
+        }
+        let (original, signature) = ((self.work)(number), retries.signature);
+        let name = format!("{} {}", original.plan.name, original.seed);
+        retries.note(&format!("comparing {signature} in {name}"));
+        let spec = with_same_stalls(&original, &self.stalls[&number]);
+        let own = retries.until(&spec, 1..RELIABLE_SEEDS, |it| {
+            it.runs - it.failures > RELIABLE_PASSES_MAX
+        });
+        match own.runs - own.failures > RELIABLE_PASSES_MAX {
+            true => Ok(Classification::Shared),
+            false => self.compare_plan(&original, retries, false),
+        }
     }
 
     /// Tries the plan of `original`, a run that has the finding, on both builds.
@@ -328,7 +436,7 @@ impl<'a> BaselineComparison<'a> {
         }
         let first = retries.until_failure(&baseline, 0..SEEDS_MIN);
         // The baseline may lack the named sites, and have the same bug at others.
-        let unnamed = self.on_baseline(original.clone());
+        let unnamed = on_baseline(self.baseline, original.clone());
         if first.failures > 0
             || !spec.plan.stalls.is_empty()
                 && retries.until_failure(&unnamed, 0..SEEDS_MIN).failures > 0
@@ -347,6 +455,8 @@ impl<'a> BaselineComparison<'a> {
         self.outcome.exit = self.outcome.exit.worse(ExitStatus::of(failed.verdict.kind));
         Ok(Classification::New(NewFinding {
             signature: signature.to_owned(),
+            headline: (failed.notes.failures.first())
+                .map_or_else(String::new, |it| it.headline.clone()),
             scenario: original.plan.name.clone(),
             seed: original.seed,
             seeds: own.decided,
@@ -381,6 +491,14 @@ impl<'a> BaselineComparison<'a> {
             }
         }
     }
+}
+
+fn on_baseline(baseline: &Arc<Etcd>, mut spec: RunSpec) -> RunSpec {
+    spec.options.etcd = Some(Arc::clone(baseline));
+    if !baseline.has_range_stream() {
+        remove_range_stream(Arc::make_mut(&mut spec.plan));
+    }
+    spec
 }
 
 /// Returns the signature with which one of the [`identities`] of a run begins.

@@ -9,6 +9,7 @@ use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::VerdictKind;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, Write};
 
 /// The result of a comparison. It is printed as the last line of JSON, or below the table of findings.
@@ -20,7 +21,7 @@ pub(crate) struct ComparisonOutcome {
     pub(super) shared: Vec<String>,
     /// The findings that only the baseline had in these plans, each with its number of runs.
     pub(super) disappeared: BTreeMap<String, u64>,
-    /// The findings that may be new or old, because the comparison was interrupted or had too little evidence.
+    /// The findings that may be new or old, because the comparison ended early or had too little evidence.
     pub(super) untried: Vec<String>,
     /// The parts of each plan that every run of the tested build left out.
     pub(super) unreached: BTreeMap<String, Vec<String>>,
@@ -43,9 +44,10 @@ fn serialize_verdict<S: Serializer>(exit: &ExitStatus, serializer: S) -> Result<
     verdict.serialize(serializer)
 }
 
-#[derive(Serialize)]
+#[derive(Clone, PartialEq, Serialize)]
 pub(super) struct NewFinding {
     pub(super) signature: String,
+    pub(super) headline: String,
     /// Name and seed of the plan that shows the difference.
     pub(super) scenario: String,
     pub(super) seed: u64,
@@ -54,6 +56,16 @@ pub(super) struct NewFinding {
     pub(super) failures: usize,
     /// The seeds with which that plan ran on the baseline, without the finding.
     pub(super) baseline_seeds: usize,
+}
+
+impl fmt::Display for NewFinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} (in {} of {} seeds of its plan, and in 0 of {} on the baseline)",
+            self.signature, self.failures, self.seeds, self.baseline_seeds
+        )
+    }
 }
 
 impl ComparisonOutcome {
@@ -76,11 +88,7 @@ impl ComparisonOutcome {
             self.baseline
         )?;
         for new in &self.new {
-            writeln!(
-                out,
-                "    new:          {} (in {} of {} seeds of its plan, and in 0 of {} on the baseline)",
-                new.signature, new.failures, new.seeds, new.baseline_seeds
-            )?;
+            writeln!(out, "    new:          {new}")?;
             writeln!(out, "                  from {} {}", new.scenario, new.seed)?;
         }
         for signature in &self.shared {
