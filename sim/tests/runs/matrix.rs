@@ -2,9 +2,10 @@
 
 use super::revocation_table;
 use gatehouse::planted::Bug;
+use gatehouse_judge::Diagnosis;
+use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{Diagnosis, calls};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::matrix::{self, Cell, Credential, Phase};
 use gatehouse_sim::plan::Plan;
@@ -186,10 +187,12 @@ fn error_that_stands_for_a_decision_is_judged() {
         // The audit record of the original answer would reveal the change.
         plan.cluster.audit = None;
         let mut history = run(&plan.into(), 1, &RunOptions::default()).history;
-        let own = calls::read(&history)
+        let own = |call: &Call<'_>| call.client == "alice";
+        let last = calls::read(&history)
             .into_values()
-            .filter(|call| call.client == "alice");
-        let last = own.last().unwrap().number;
+            .rfind(own)
+            .unwrap()
+            .number;
         history
             .events
             .retain(|it| !matches!(it.what, HistoryEventKind::Served { call, .. } if call == last));

@@ -46,7 +46,8 @@ fn is_new(cell: &Cell) -> bool {
 }
 
 fn is_local(cell: &Cell) -> bool {
-    cell.call.name.starts_with("serializable") || ["status", "watch"].contains(&cell.call.name)
+    cell.call.name.starts_with("serializable")
+        || ["status", "watch", "second-watch"].contains(&cell.call.name)
 }
 
 /// Whether the member can lack the change, and may then serve from its state. It would lag for longer than the bound.
@@ -96,7 +97,8 @@ fn answer(cell: &Cell) -> Option<CellAnswer> {
 fn control(cell: &Cell) -> Cell {
     let mut control = *cell;
     (control.state, control.phase) = (State::Leader, Phase::After);
-    control
+    let name = control.name().replace("second-watch", "watch");
+    Cell::named(&name).unwrap()
 }
 
 /// Returns those of the `allowed` cells in which access has outlasted a change, although no row says so.

@@ -21,20 +21,21 @@ fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
         State::Lagging => is_new && cell.revokes_access() && is_deepest,
         _ => is_new && cell.revokes_access(),
     };
-    let lacks_gain = is_new
-        && cell.change.is_gain
-        && (cell.state, cell.staleness) == (State::Lagging, Staleness::Unbounded)
-        && (is_about_roles || !needs_role);
-    covered.extend(lacks_gain.then_some([call, state, "gain"]));
+    let is_stale = cell.staleness == Staleness::Unbounded
+        && matches!(cell.state, State::Lagging | State::CutOff | State::Deposed);
+    let lacks_gain = is_new && cell.change.is_gain && is_stale && (is_about_roles || !needs_role);
+    covered.extend(lacks_gain.then_some([call, "stale", "gain"]));
     covered.extend(is_telling.then_some([call, state, ""]));
     covered.extend(cell.revokes_access().then_some([call, phase, ""]));
-    covered.extend((cell.phase == Phase::Open).then_some([call, phase, change]));
+    // Some changes do not end the access of every credential.
+    let is_ended = cell.revokes_access() || cell.change.wait_ms > 0;
+    covered.extend((cell.phase == Phase::Open && is_ended).then_some([call, phase, change]));
     covered
 }
 
 /// Returns the slice, in the order of the whole matrix. In it, every call meets every state and every phase, every triple of
 /// change, state and credential occurs, and every stream or waiting call is open across every loss. Most calls also meet
-/// a gain at a lagging member.
+/// a gain at a member that lacks it.
 pub fn slice() -> Vec<Cell> {
     slice_of(all())
 }

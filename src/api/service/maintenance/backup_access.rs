@@ -58,14 +58,16 @@ impl SnapshotRpcResponseStream {
         chunks: BackupChunkStream,
         node: Node,
         revocable: Option<RevocableBackup>,
+        is_admin: bool,
         call: &CallContext,
     ) -> SnapshotRpcResponseStream {
         let (call_id, audit) = (call.id().to_owned(), call.audit().clone());
         let (sender, receiver) = mpsc::channel(1);
         preemption::spawn(async move {
-            let idle_min = revocable
-                .as_ref()
-                .map_or(ADMIN_IDLE_MIN, |_| Duration::ZERO);
+            let idle_min = match is_admin {
+                true => ADMIN_IDLE_MIN,
+                false => Duration::ZERO,
+            };
             let denied = async {
                 match revocable {
                     Some(backup) => wait_for_denial(&node, backup, &call_id, &audit).await,

@@ -206,21 +206,21 @@ impl Api {
             buffer: Bytes::new(),
             _share: share,
         };
-        // As in etcd, an administrator's backup is sent to the end without further permission checks.
-        let revocable = state
-            .check_admin(&caller)
-            .is_err()
-            .then(|| RevocableBackup {
-                caller,
-                index: state.meta().applied_index,
-                denials,
-            });
+        // As in etcd, an administrator's backup is sent to the end without further permission checks. While auth is
+        // disabled, every caller counts as one, but only until auth is enabled.
+        let is_admin = state.check_admin(&caller).is_ok();
+        let revocable = (!is_admin || !state.auth_enabled()).then(|| RevocableBackup {
+            caller,
+            index: state.meta().applied_index,
+            denials,
+        });
         // The stream's task may record a denial at once, which must follow this record.
         self.audit_end(call.audit(), None);
         Ok(Some(SnapshotRpcResponseStream::spawn(
             chunks,
             self.node.clone(),
             revocable,
+            is_admin,
             call,
         )))
     }

@@ -21,7 +21,7 @@ pub(crate) struct ContinuedStreamChecker(BTreeMap<u64, ContinuedStream>);
 struct ContinuedStream {
     /// Number of the event after which the member read the last such chunk.
     event: usize,
-    /// The caller, once the replay has reached the state that answered the call. A backup of an administrator has none.
+    /// The caller, once the replay has reached the state that answered the call. A backup of `root` has none.
     caller: Option<WatcherIdentity>,
     /// Log index from which no state that the member reached during the call permits it.
     denied_since: Option<u64>,
@@ -51,7 +51,8 @@ impl ContinuedStreamChecker {
         for (number, stream) in &mut self.0 {
             let call = run.call(*number);
             let runs_to_end = matches!(call.op, Op::Snapshot {})
-                && (!accounts.is_enabled() || accounts.is_admin(run.user_of(call)));
+                && accounts.is_enabled()
+                && accounts.is_admin(run.user_of(call));
             if indices.contains(&call.last_served_index) && !runs_to_end {
                 stream.caller = Some(pass.model.watcher(call.caller()));
             }
