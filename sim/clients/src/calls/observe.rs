@@ -20,6 +20,16 @@ impl CallContext<'_> {
         request.set_timeout(self.stream_timeout(listening));
         let mut elections = self.elections.clone();
         let opened = self.await_response(elections.observe(request)).await;
+        // The gateway sends nothing before the first leader. Only an open stream ends with such an error.
+        if let (CallTransport::Json, Err(status)) = (self.transport, &opened)
+            && let (Code::Unavailable, Some(end)) = (status.code(), auth_error(status))
+        {
+            let names = vec![end];
+            return Ok(Reply {
+                names,
+                ..Reply::default()
+            });
+        }
         let mut responses = opened.map_err(|status| match (self.transport, status.code()) {
             (CallTransport::Json, Code::DeadlineExceeded) if !is_unsent(&status) => {
                 Status::deadline_exceeded(notes::NO_LEADER_OBSERVED)

@@ -10,7 +10,7 @@ use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED, TRANSIENT_C
 use crate::property::Property;
 use crate::record::calls::{Call, notes};
 use crate::record::operations::is_membership_change;
-use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
+use crate::record::{History, HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
 
@@ -20,6 +20,10 @@ const REQUEST_TIMEOUT_MS: u64 = 5_000;
 /// The response of the v2 API's calls for users and roles to a failure. As in etcd, it does not name the cause, so only
 /// its time shows a timeout.
 const V2_AUTH_FAILURE: &str = "500 Internal Server Error: Internal Server Error";
+
+/// The error that ends a stream with a watch from before authentication was enabled.
+const AUTH_WAS_ENABLED: &str =
+    "etcdserver: authentication was enabled; log in and open the watch again";
 
 /// Returns the first violation. A history without time limits has none.
 pub(crate) fn check(
@@ -31,6 +35,7 @@ pub(crate) fn check(
     let (tokens, limits) = (history.header.tokens, history.header.limits?);
     let request_timeout_us = u128::from(request_timeout_ms(limits)) * 1_000;
     let mut checker = AnswerChecker {
+        history,
         limits,
         hashing: timeline.calls_in_order().filter(has_password).collect(),
         deadlines,
@@ -74,6 +79,7 @@ pub(crate) fn check(
 }
 
 struct AnswerChecker<'h> {
+    history: &'h History,
     deadlines: &'h Deadlines,
     limits: TimeLimits,
     hashing: Vec<Call<'h>>,
@@ -188,6 +194,20 @@ impl<'h> AnswerChecker<'h> {
         used_us.is_some_and(|it| at_us.saturating_sub(*it) > self.token_ttl_us)
     }
 
+    /// Whether the twin of the watch `call` can have been created before its member enabled authentication. That ends the
+    /// stream before the call's own watch is confirmed.
+    fn has_anonymous_twin(&self, call: &Call<'h>) -> bool {
+        let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
+        call.op.as_watch().is_some_and(|it| it.options.twin)
+            && events.any(|event| match &event.what {
+                HistoryEventKind::Applied(it) => {
+                    it.member == call.member && it.kind == "auth-enable"
+                }
+                HistoryEventKind::Installed(it) => it.member == call.member,
+                _ => false,
+            })
+    }
+
     /// Returns the code and the message of an error that no other rule checks against the state.
     fn failure(&self, call: &Call<'h>) -> Option<(&'h str, &'h str)> {
         let (Outcome::Refused { code, message } | Outcome::Unknown { code, message }) =
@@ -202,6 +222,7 @@ impl<'h> AnswerChecker<'h> {
             (notes::V2_DELETION | notes::V2_NO_VALUE | notes::NO_LEADER_OBSERVED, _) => {
                 may_wait(call)
             }
+            (AUTH_WAS_ENABLED, _) => self.has_anonymous_twin(call),
             (notes::EARLIER_RENEWAL_FAILED, _) => true,
             ("etcdserver: unhealthy cluster", _) => is_about_members,
             (text, _) if text.contains("etcdserver: not capable") => self.has_old_versions,

@@ -1,5 +1,7 @@
 //! Checks a RangeStream that its member allowed and later ended. `docs/auth.md` says: "It ends with an error if
 //! the values that it has yet to read are compacted, or if it loses its permission or credential".
+//!
+//! An Observe call of the JSON gateway is checked in the same way, because an end before its first leader looks like a rejection.
 
 use crate::facts::gatehouse::ClientCall;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
@@ -20,27 +22,28 @@ pub(crate) struct EndedRangeStream {
 
 impl EndedRangeStream {
     /// `expected` is the response in the current state, from which `call` was answered. Returns `None` unless the call
-    /// may have had a second chunk, which takes two keys.
+    /// may have had a second chunk, which takes two keys, or had to wait for a leader.
     pub(crate) fn of(
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
         expected: &Reply,
         error: Refusal,
     ) -> Option<EndedRangeStream> {
-        let Op::Get {
-            in_parts: true,
-            revision,
-            ..
-        } = *call.op
-        else {
-            return None;
+        let (revision, has_gap) = match call.op {
+            Op::Get {
+                in_parts: true,
+                revision,
+                ..
+            } => (*revision, expected.kvs.len() > 1),
+            Op::Observe { name, .. } => (i64::MAX, pass.model.keys().holder(name).is_none()),
+            _ => return None,
         };
         // While auth is disabled, a member ignores an expired JWT or one of an unknown key.
         let was_ignored = error == Refusal::UserEmpty
             && !pass.model.accounts().is_enabled()
             && (jwt_expiry::may_be_expired(pass.evidence, call)
                 || key_rotation::may_be_untrusted(pass.evidence, call));
-        (expected.kvs.len() > 1).then(|| EndedRangeStream {
+        has_gap.then(|| EndedRangeStream {
             caller: match was_ignored {
                 true => WatcherIdentity::Anonymous,
                 false => pass.model.watcher(call.caller()),
