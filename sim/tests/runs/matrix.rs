@@ -136,15 +136,12 @@ fn slice_passes_and_the_checker_judges_each_decision() {
         },
     };
     let (mut pending, mut problems, mut reversed_cells) = (cells.iter(), Vec::new(), 0);
-    let mut allowed = Vec::new();
+    let (mut allowed, mut failed) = (Vec::new(), Vec::new());
     run_each(cells.len(), spec, 2, |run| {
         let cell = pending.next().unwrap();
         allowed.extend((run.notes.cell_answer == Some(CellAnswer::Allowed)).then_some(*cell));
         if run.verdict.kind != VerdictKind::Ok || run.notes.cell_answer.is_none() {
-            problems.push(match problems.is_empty() {
-                true => describe(cell),
-                false => format!("{}:1: {}", run.scenario, run.verdict),
-            });
+            failed.push((run.verdict.kind != VerdictKind::Violation, cell));
             return ControlFlow::Continue(());
         }
         let histories = reversals(cell, &run);
@@ -164,6 +161,13 @@ fn slice_passes_and_the_checker_judges_each_decision() {
         }
         ControlFlow::Continue(())
     });
+    if let Some((_, example)) = failed.iter().min_by_key(|it| it.0) {
+        let names = Vec::from_iter(failed.iter().map(|(_, cell)| cell.name())).join("\n");
+        let (example, count, all) = (describe(example), failed.len(), cells.len());
+        panic!(
+            "{example}\n{count} of {all} cells fail; `cargo run -- matrix` says what they have in common:\n{names}"
+        );
+    }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     assert_eq!(revocation_table::unexcused(&allowed), [""; 0]);
     assert!(reversed_cells * 4 > cells.len() * 3, "{reversed_cells}");

@@ -3,6 +3,7 @@
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::report::{page, race};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::LazyLock;
@@ -80,7 +81,6 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::FixedPeerTimeouts, &["is lost (no connection)"]),
         (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
         (Bug::StaleAlarmA, &["user-delete alice"]),
-        (Bug::ProviderTokenC, &["user-delete bob"]),
         (Bug::LockOutlivesPermission, &["revoke-"]),
         (Bug::InvalidTokenCancelsWatch, &["change-password alice"]),
         (Bug::RunningBackupB, &["login"]),
@@ -103,6 +103,16 @@ fn race_names_the_cause_in_at_most_nine_lines() {
             );
         }
     }
+}
+
+#[test]
+fn race_of_a_providers_token_has_the_deletion_of_its_user() {
+    let cell = Cell::named("leases--user-deleted--leader--after--provider--grpc--unbounded");
+    let mut plan = cell.unwrap().plan();
+    plan.bug = Some(Bug::ProviderTokenC.slug().to_owned());
+    let run = run(&plan.into(), 1, &RunOptions::default());
+    let lines = race(&run.history, &run.finding());
+    assert!(lines.concat().contains("user-delete alice"), "{lines:#?}");
 }
 
 #[test]
