@@ -66,6 +66,10 @@ fn every_name_and_command_of_a_failure_repeats_it() {
         assert_eq!(block(&stored.replace(stored_name, name)), block(&first));
         let checked = output(&format!("check {history}"));
         let (checked_name, _) = checked.split_once(',').unwrap();
+        assert!(
+            checked.ends_with(&format!(": {checked_name}\n")),
+            "{checked}"
+        );
         let kept = history.replace(".jsonl", ".toml:");
         assert!(
             checked_name == name || checked_name.starts_with(&kept),

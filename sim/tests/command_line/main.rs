@@ -112,7 +112,7 @@ fn run_command_prints_one_json_line_per_run() {
     let commit = lines[0]["commit"]
         .as_str()
         .map(|hash| format!("commit: {hash}\n"));
-    assert!(stdout(&checked).ends_with(&commit.unwrap_or_default()));
+    assert!(stdout(&checked).contains(&commit.unwrap_or_default()));
 }
 
 #[test]

@@ -129,5 +129,13 @@ pub(super) fn check(
         (Some(_), VerdictKind::Ok) => ExitStatus::Violation,
         (_, kind) => ExitStatus::of(kind),
     };
+    if is_only_file && matches!(output, OutputFormat::Text) {
+        let word = match (&header.bug, exit) {
+            (Some(_), ExitStatus::Success) => "planted bug found",
+            (Some(_), ExitStatus::Violation) if !is_panic => "planted bug not found",
+            _ => verdict.kind.word(),
+        };
+        writeln!(out, "{word}: {}", run_name(file, header))?;
+    }
     Ok((exit, verdict.kind))
 }
