@@ -180,7 +180,7 @@ pub(crate) struct FuzzArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct MatrixArgs {
     /// Runs the cells of the whole matrix that have these values, such as put lagging cut-off. Of several values of one axis,
-    /// a cell needs one [default: the slice of about 700 cells]
+    /// a cell needs one [default: the slice of about 800 cells]
     #[arg(value_name = "VALUE")]
     pub(crate) filter: Vec<String>,
     /// Runs the whole matrix

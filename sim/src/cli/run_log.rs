@@ -23,7 +23,7 @@ pub(crate) struct LatestRuns {
     pub(crate) outdated: BTreeSet<OsString>,
 }
 
-pub(super) fn append(
+pub(crate) fn append(
     directory: &Path,
     run: &FinishedRun,
     history: Option<&Path>,

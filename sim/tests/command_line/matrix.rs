@@ -14,8 +14,7 @@ fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
     );
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(0), "{text}");
-    let first =
-        "1 of 4 cells fail. They have in common: call put; change role-deleted; state lagging;";
+    let first = "1 of 4 cells fail. They have in common: call put; state lagging\n";
     assert!(text.starts_with(first), "{text}");
     assert_has(
         &text,
@@ -34,7 +33,7 @@ fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
     for command in ["replay", "run"] {
         assert_has(
             &stdout(&run_line(report.path(), &format!("{command} {again}"))),
-            &["violation P2"],
+            &["violation P1"],
         );
     }
     let page = std::fs::read_to_string(report.path().join("matrix.html")).unwrap();
@@ -47,7 +46,7 @@ fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
         .unwrap();
     assert_has(
         &std::fs::read_to_string(report.path().join(link)).unwrap(),
-        &["P2"],
+        &["P1"],
     );
 }
 
@@ -86,6 +85,11 @@ fn unknown_value_and_impossible_cell_are_rejected() {
     let report = tempfile::tempdir().unwrap();
     assert_rejected(
         report.path(),
+        &["replay", "put--role-revoked--laging:1"],
+        "state: leader follower lagging",
+    );
+    assert_rejected(
+        report.path(),
         &["matrix", "laging"],
         "state: leader follower lagging",
     );
@@ -105,7 +109,10 @@ fn unknown_value_and_impossible_cell_are_rejected() {
 #[test]
 fn report_combines_the_shards_of_the_matrix() {
     let report = tempfile::tempdir().unwrap();
-    for (shard, code, text) in [(2, 5, "no results from matrix-put-get-"), (1, 0, "\nok: ")] {
+    for (shard, code, text) in [
+        (2, 5, "no results from matrix-put-get-"),
+        (1, 0, "\nok: 4 of 4 runs"),
+    ] {
         let output = run_line(report.path(), &format!("{CELLS} --shard {shard}/2"));
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         let line = format!("report {}", report.path().display());

@@ -6,7 +6,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::progress::print_stderr;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
-use gatehouse_sim::matrix::Cell;
+use gatehouse_sim::matrix::{self, AXES, Cell};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::RunSpec;
@@ -177,7 +177,19 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
             );
             return Err(CommandError::Usage(problem));
         }
-        return Ok(scenarios::from_files(&[file.to_owned()])?.remove(0));
+        let is_like_cell = |it: &str| {
+            it.split_once("--")
+                .is_some_and(|(call, _)| matrix::values()[0].contains(&call))
+        };
+        let loaded = scenarios::from_files(&[file.to_owned()]);
+        if loaded.is_err() && word.is_some_and(is_like_cell) {
+            return Err(CommandError::Usage(format!(
+                "the matrix has no cell {}; a name has one value of each axis, in this order:{}",
+                file.display(),
+                describe_axes()
+            )));
+        }
+        return Ok(loaded?.remove(0));
     };
     let mut scenario = match FuzzProfile::named(plan) {
         Some(profile) => Scenario {
@@ -189,6 +201,12 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
     run.apply_to(Arc::make_mut(&mut scenario.plan));
     check_order(&scenario.plan, args)?;
     Ok(scenario)
+}
+
+/// Returns one line for each axis of the matrix, with its values.
+pub(super) fn describe_axes() -> String {
+    let axes = AXES.iter().zip(matrix::values());
+    String::from_iter(axes.map(|(axis, all)| format!("\n  {axis}: {}", all.join(" "))))
 }
 
 fn check_order(plan: &Plan, args: &ValidatedArgs) -> Result<(), CommandError> {

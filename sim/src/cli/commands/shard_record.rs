@@ -1,14 +1,11 @@
 //! The record by which `report` knows that a shard of `explore` or `matrix` has begun, and whether it has finished.
 
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::commands::CommandError;
 use crate::cli::commands::campaign::SessionRecord;
 use crate::cli::etcd;
-use crate::cli::report_directory::{ReportDirectory, keep_plan};
 use crate::cli::results_file::RESULTS_SUFFIX;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::run::{RunSpec, run};
 use std::fmt::Display;
 use std::io;
 use std::ops::RangeInclusive;
@@ -39,20 +36,9 @@ impl ShardRecord {
         Ok(Some(ShardRecord(file)))
     }
 
-    /// Records the end of the search, unless it is undecided. The run `spec` stands for a search that has passed.
-    pub(super) fn finish(
-        self,
-        verdict: VerdictKind,
-        spec: Option<&RunSpec>,
-        directory: &mut ReportDirectory,
-    ) -> Result<(), CommandError> {
-        if let Some(spec) = spec.filter(|_| verdict == VerdictKind::Ok)
-            && let Some(history) =
-                directory.store_if_needed(&run(&spec.plan, spec.seed, &spec.options))?
-        {
-            keep_plan(&history, &spec.plan)?;
-        }
+    /// Records the end of the search, unless it is undecided.
+    pub(super) fn finish(self, verdict: VerdictKind) -> io::Result<()> {
         let runs = (verdict != VerdictKind::Undecided).then_some(0);
-        Ok(SessionRecord::write(&self.0, ALL_RUNS, runs)?)
+        SessionRecord::write(&self.0, ALL_RUNS, runs)
     }
 }

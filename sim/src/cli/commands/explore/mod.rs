@@ -109,7 +109,7 @@ pub(crate) fn execute(
     }
     let verdict = verdict(&result, orders.as_ref(), failed.as_ref());
     if let Some(shard) = shard {
-        shard.finish(verdict, Some(&spec), &mut directory)?;
+        finish_shard(shard, verdict, &spec, &mut directory)?;
     }
     let caveats = result.caveats;
     let output = ExploreCommandJsonOutput {
@@ -253,6 +253,22 @@ fn repeat_logged_failures(
         }
     }
     Ok(())
+}
+
+/// The run without delays stands for a search that has passed.
+fn finish_shard(
+    shard: ShardRecord,
+    verdict: VerdictKind,
+    spec: &RunSpec,
+    directory: &mut ReportDirectory,
+) -> Result<(), CommandError> {
+    if verdict == VerdictKind::Ok
+        && let Some(history) =
+            directory.store_if_needed(&run(&spec.plan, spec.seed, &spec.options))?
+    {
+        keep_plan(&history, &spec.plan)?;
+    }
+    Ok(shard.finish(verdict)?)
 }
 
 fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {

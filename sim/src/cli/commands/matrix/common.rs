@@ -28,20 +28,27 @@ pub(super) fn describe(cells: &[(Cell, bool)]) -> String {
         candidates.retain(|it| failing.contains(&it.0[position]));
         let losses = CHANGES.iter().filter(|it| !it.is_gain).map(|it| it.name);
         parts.extend(match (failing.len(), spared.len()) {
-            (2.., 0) => None,
+            (_, 0) => None,
             _ if losses.eq(failing.iter().copied()) => Some("every loss".to_owned()),
             (..=VALUES_MAX, _) => Some(format!("{axis} {}", failing.join(" or "))),
-            (_, ..=VALUES_MAX) => Some(format!("any {axis} but {}", spared.join(" and "))),
+            (_, ..=VALUES_MAX) => Some(format!("any {axis} but {}", spared.join(", "))),
             (count, _) => Some(format!("{count} values of {axis}")),
         });
     }
     let common = if parts.is_empty() {
-        "nothing".to_owned()
+        "nothing but the filter".to_owned()
     } else {
         parts.join("; ")
     };
+    let has_rotating = |part: &String| AXES[4..].iter().any(|axis| part.starts_with(axis));
+    let caveat = match parts.iter().any(has_rotating) {
+        true => {
+            ". Each cell has only one credential, transport and staleness, so some of this can be chance"
+        }
+        false => "",
+    };
     format!(
-        "{failed} of {} cells fail. They have in common: {common}",
+        "{failed} of {} cells fail. They have in common: {common}{caveat}",
         cells.len()
     )
 }

@@ -6,7 +6,7 @@ mod results;
 
 use super::history_page::write_page;
 use super::reporter::describe_run;
-use super::selection::single_bug;
+use super::selection::{describe_axes, single_bug};
 use super::shard_record::ShardRecord;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::MatrixArgs;
@@ -18,13 +18,12 @@ use crate::cli::progress::ProgressDisplay;
 use crate::cli::report_directory::{ReportDirectory, write_plan};
 use crate::cli::run_log;
 use gatehouse_check::file_error::with_path;
-use gatehouse_clients::matrix::{self, AXES, Cell};
+use gatehouse_clients::matrix::{self, Cell};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::report::CheckedRun;
 use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use results::{CellResult, Results};
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -62,7 +61,7 @@ pub(crate) fn execute(
         cells: Vec::new(),
         bug: options.bug.map(|bug| (bug.slug(), false)),
     };
-    let mut directory = ReportDirectory::new(args.report.clone())?;
+    ReportDirectory::new(args.report.clone())?;
     let bug = options.bug.map(|bug| bug.slug());
     let record = ShardRecord::begin(&selection_name(command), command.shard, args, bug)?;
     run_cells(&cells, &spec, &mut results, args, out)?;
@@ -73,9 +72,7 @@ pub(crate) fn execute(
             ExitStatus::Undecided => VerdictKind::Undecided,
             _ => VerdictKind::Violation,
         };
-        let proved = results.cells.iter().find(|it| it.answer.is_ok());
-        let proved = proved.map(|it| spec(&it.cell, false));
-        record.finish(kind, proved.as_ref(), &mut directory)?;
+        record.finish(kind)?;
     }
     let shard = command.shard.map(|it| format!("-{it}")).unwrap_or_default();
     let page = args.report.join(format!("matrix{shard}.html"));
@@ -95,7 +92,7 @@ pub(crate) fn execute(
     for (cell, reason) in unproved.take(UNPROVED_SHOWN_MAX) {
         print_wrapped(
             out,
-            format_args!("{}:{}: {reason}", cell.name(), command.seed),
+            format_args!("{}:{}: undecided: {reason}", cell.name(), command.seed),
         )?;
     }
     writeln!(out, "page: {}\n{verdict}", page.display())?;
@@ -120,13 +117,6 @@ fn run_cells(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
-    // A stored failure counts for `report` until its run has passed.
-    let logged = run_log::read(&args.report)?.runs.into_iter();
-    let failed_before = BTreeSet::from_iter(
-        logged
-            .filter(|it| it.verdict != VerdictKind::Ok)
-            .map(|it| it.scenario),
-    );
     let (interrupt, jobs) = (
         InterruptFlag::install()?,
         u32::try_from(args.jobs).unwrap_or(1),
@@ -137,8 +127,10 @@ fn run_cells(
         let mut result = CellResult::of(cells[results.cells.len()], &run);
         let mut history = None;
         failed += usize::from(result.has_failed());
-        if result.has_failed() && failed <= STORED_MAX || failed_before.contains(&run.scenario) {
+        if result.has_failed() && failed <= STORED_MAX || results.cells.is_empty() {
             history = store(&spec(&result.cell, false), args)?.1;
+        } else {
+            run_log::append(&args.report, &run, None)?;
         }
         let page = history.as_ref().map(|it| it.with_extension("html"));
         result.page = page.and_then(|it| Some(it.file_name()?.to_str()?.to_owned()));
@@ -194,13 +186,9 @@ fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, Comma
         .iter()
         .find(|it| !values.concat().contains(&it.as_str()))
     {
-        let axes = AXES
-            .iter()
-            .zip(&values)
-            .map(|(axis, all)| format!("\n  {axis}: {}", all.join(" ")));
         let problem = format!(
             "no axis of the matrix has the value \"{unknown}\"; the values are:{}",
-            String::from_iter(axes)
+            describe_axes()
         );
         return Err(CommandError::Usage(problem));
     }
@@ -219,9 +207,10 @@ fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, Comma
             .all(|(value, is_filtered)| !is_filtered || is_given(value))
     });
     if cells.is_empty() {
+        let filter = command.filter.join(" ");
         return Err(CommandError::Usage(format!(
-            "no cell has the values {}. The credential, transport and staleness rotate, but `run` takes the name of any combination",
-            command.filter.join(" ")
+            "no cell has the values {filter}. Either that cannot occur, or the rotation of the credential, transport and \
+             staleness has not chosen it. `run` with a full name runs such a cell, or says why it cannot occur"
         )));
     }
     let shard = (1..)
