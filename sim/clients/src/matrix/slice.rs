@@ -1,5 +1,6 @@
 //! The slice: a few cells of the matrix in which all important combinations occur.
 
+use super::calls::Kind;
 use super::{Cell, Phase, Staleness, State, all};
 use crate::rng::{Rng, RngPurpose};
 use gatehouse::state::RpcAuthorisationRequirement::{Known, Open};
@@ -9,23 +10,24 @@ use std::collections::BTreeSet;
 fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
     let [call, change, state, phase, credential, ..] = cell.values();
     let mut covered = vec![[change, state, credential]];
-    // A member that is behind shows most if it lacks a revocation, and has no bound that makes it wait. The loss of a role
-    // passes more checks than that of a token, and a caller from before auth was enabled passes none.
-    let is_about_roles = change.starts_with("role-") || change.starts_with("permission-");
-    let needs_role = !matches!(cell.call.requirement(), Open | Known) && call != "user-get";
-    let is_deepest = is_about_roles || !needs_role && change != "auth-enabled";
-    let is_new = cell.phase == Phase::After;
+    // A member that is behind shows most if it lacks a revocation, and has no bound that makes it wait.
+    let is_new = cell.phase == Phase::After || cell.call.kind == Kind::Reuse;
     let is_telling = match cell.state {
         State::Leader | State::Follower | State::Joined => true,
         State::Lagging if cell.staleness == Staleness::Bounded => false,
-        State::Lagging => is_new && cell.revokes_access() && is_deepest,
         _ => is_new && cell.revokes_access(),
     };
+    covered.extend(is_telling.then_some([call, state, ""]));
+    // A change of a role passes more checks than one of a token, and a caller from before auth was enabled passes none.
+    let needs_role = !matches!(cell.call.requirement(), Open | Known) && call != "user-get";
+    let is_about_roles = change.starts_with("role-") || change.starts_with("permission-");
+    let is_deepest = is_about_roles || !needs_role && change != "auth-enabled";
     let is_stale = cell.staleness == Staleness::Unbounded
         && matches!(cell.state, State::Lagging | State::CutOff | State::Deposed);
-    let lacks_gain = is_new && cell.change.is_gain && is_stale && (is_about_roles || !needs_role);
-    covered.extend(lacks_gain.then_some([call, "stale", "gain"]));
-    covered.extend(is_telling.then_some([call, state, ""]));
+    if is_new && is_stale && is_deepest {
+        covered.extend(cell.change.is_gain.then_some([call, "stale", "gain"]));
+        covered.extend(cell.revokes_access().then_some([call, "stale", "loss"]));
+    }
     covered.extend(cell.revokes_access().then_some([call, phase, ""]));
     // Some changes do not end the access of every credential.
     let is_ended = cell.revokes_access() || cell.change.wait_ms > 0;
@@ -35,7 +37,7 @@ fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
 
 /// Returns the slice, in the order of the whole matrix. In it, every call meets every state and every phase, every triple of
 /// change, state and credential occurs, and every stream or waiting call is open across every loss. Most calls also meet
-/// a gain at a member that lacks it.
+/// a gain and a loss at a member that lacks it.
 pub fn slice() -> Vec<Cell> {
     slice_of(all())
 }
