@@ -15,6 +15,14 @@ fn block(text: &str) -> Vec<&str> {
         .collect()
 }
 
+/// Asserts that the output of `check` begins and ends with `name`, or with the plan that is kept beside `history`.
+fn assert_names_run(checked: &str, name: &str, history: &str) {
+    let (first, _) = checked.split_once(',').unwrap();
+    let kept = history.replace(".jsonl", ".toml:");
+    assert!(first == name || first.starts_with(&kept), "{checked}");
+    assert!(checked.ends_with(&format!(": {first}\n")), "{checked}");
+}
+
 #[test]
 fn every_name_and_command_of_a_failure_repeats_it() {
     let folder = tempfile::tempdir().unwrap();
@@ -64,17 +72,7 @@ fn every_name_and_command_of_a_failure_repeats_it() {
         let stored = output(&format!("report {history}"));
         let (stored_name, _) = block(&stored)[0].split_once(": ").unwrap();
         assert_eq!(block(&stored.replace(stored_name, name)), block(&first));
-        let checked = output(&format!("check {history}"));
-        let (checked_name, _) = checked.split_once(',').unwrap();
-        assert!(
-            checked.ends_with(&format!(": {checked_name}\n")),
-            "{checked}"
-        );
-        let kept = history.replace(".jsonl", ".toml:");
-        assert!(
-            checked_name == name || checked_name.starts_with(&kept),
-            "{checked}"
-        );
+        assert_names_run(&output(&format!("check {history}")), name, history);
 
         output(&format!("report {}", report.display()));
         let page = read_to_string(history.replace(".jsonl", ".html")).unwrap();
