@@ -81,7 +81,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::FixedPeerTimeouts, &["is lost (no connection)"]),
         (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
         (Bug::StaleAlarmA, &["user-delete alice"]),
-        (Bug::LockOutlivesPermission, &["revoke-"]),
+        (Bug::LockOutlivesPermission, &["grant-permission app read"]),
         (Bug::InvalidTokenCancelsWatch, &["change-password alice"]),
         (Bug::RunningBackupB, &["login"]),
         (
@@ -107,7 +107,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
 
 #[test]
 fn race_of_a_providers_token_has_the_deletion_of_its_user() {
-    let cell = Cell::named("leases--user-deleted--leader--after--provider--grpc--unbounded");
+    let cell = Cell::named("status--user-deleted--leader--after--provider--grpc--unbounded");
     let mut plan = cell.unwrap().plan();
     plan.bug = Some(Bug::ProviderTokenC.slug().to_owned());
     let run = run(&plan.into(), 1, &RunOptions::default());

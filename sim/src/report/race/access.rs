@@ -49,8 +49,12 @@ pub(super) fn can_explain(change: &Call<'_>, call: &Call<'_>, property: Property
         Property::P3 => is_grant,
         Property::P5 => true,
         Property::P6 => matches!(op, Op::UserDelete { .. }),
-        // A stream or a waiter that was allowed must have lost its access while it was open.
-        Property::P13 | Property::P19 => !is_grant && call.sent_us < change.ended_us,
+        // A stream or a waiter that was allowed must have lost its access while it was open. A grant of a permission
+        // can replace a wider one.
+        Property::P13 | Property::P19 => {
+            (!is_grant || matches!(op, Op::GrantPermission { .. }))
+                && call.sent_us < change.ended_us
+        }
         _ => false,
     }
 }
