@@ -116,37 +116,50 @@ fn is_in_state(
     // The entry of the change lies after the first of these indices, and not after the second.
     let (mut leaders, mut before, mut after) = (Vec::new(), 0, 0);
     let (mut starts, mut applied, mut installed, mut has_fault) = (0, 0, 0, false);
-    for event in history
-        .events
-        .iter()
-        .take_while(|it| it.at_us <= done.ended_us.min(call.ended_us))
-    {
-        match &event.what {
+    // The start of etcd is recorded only if a fault causes it.
+    let is_etcd = history.header.etcd.is_some();
+    starts += u64::from(is_etcd && call.member <= 3);
+    let until_us = done.ended_us.min(call.ended_us);
+    for event in history.events.iter().take_while(|it| it.at_us <= until_us) {
+        let (member, index, is_snapshot) = match event.what {
+            HistoryEventKind::Applied(ref it) => (it.member, it.index, false),
+            HistoryEventKind::Installed(ref it) => (it.member, it.index, true),
+            HistoryEventKind::Reached {
+                member,
+                index,
+                snapshot,
+            } => (member, index, snapshot),
             HistoryEventKind::Role {
                 member,
                 leader: true,
                 ..
-            } => leaders.push(*member),
-            HistoryEventKind::Started { member, .. } if *member == call.member => starts += 1,
-            HistoryEventKind::Installed(it) if it.member == call.member => installed = it.index,
-            HistoryEventKind::Applied(it) => {
-                for (index, is_raised) in [
-                    (&mut before, event.at_us < change.sent_us),
-                    (&mut after, event.at_us <= change.ended_us),
-                    (&mut applied, it.member == call.member),
-                ] {
-                    if is_raised {
-                        *index = it.index.max(*index);
-                    }
-                }
+            } => {
+                leaders.push(member);
+                continue;
             }
-            what => has_fault |= FaultEvent::of(what).is_some(),
+            HistoryEventKind::Started { member, .. } => {
+                starts += u64::from(member == call.member);
+                continue;
+            }
+            ref what => {
+                let (fault, member) = (FaultEvent::of(what), call.member);
+                starts += u64::from(is_etcd && fault == Some(FaultEvent::Restart { member }));
+                has_fault |= fault.is_some();
+                continue;
+            }
+        };
+        for (highest, is_raised) in [
+            (&mut before, event.at_us < change.sent_us),
+            (&mut after, event.at_us <= change.ended_us),
+            (&mut applied, member == call.member),
+            (&mut installed, member == call.member && is_snapshot),
+        ] {
+            if is_raised {
+                *highest = index.max(*highest);
+            }
         }
     }
-    let (is_leader, is_behind) = (
-        leaders.last() == Some(&call.member),
-        applied.max(installed) <= before,
-    );
+    let (is_leader, is_behind) = (leaders.last() == Some(&call.member), applied <= before);
     match state {
         State::Leader => is_leader,
         State::Follower => !is_leader,
