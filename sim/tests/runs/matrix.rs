@@ -294,6 +294,10 @@ fn each_phase_finds_a_planted_bug() {
         ("put--role-revoked--lagging--after", "stale-member-check/a"),
         ("put--role-revoked--follower--held", "check-at-api-layer/a"),
         (
+            "login--new-password--follower--held",
+            "authn-changepw-toctou/a",
+        ),
+        (
             "watch--role-revoked--leader--open",
             "watch-survives-revocation",
         ),

@@ -464,6 +464,10 @@ impl Cell {
         if (self.state, self.phase) == (State::Restarted, Phase::After) {
             steps.push(format!("{call},after_ms=550"));
         }
+        // A login that overlaps the change may succeed, so only a use of its token shows a race.
+        if (self.call.kind, self.phase) == (Kind::Login, Phase::Held) {
+            steps.push("do='get',key='a/k',member='leader'".to_owned());
+        }
         steps
     }
 
