@@ -4,7 +4,7 @@ use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::fuzz::{self, FuzzProfile};
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
-use gatehouse_sim::plan::Plan;
+use gatehouse_sim::plan::{Fault, FaultKind, Plan};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -186,6 +186,66 @@ fn few_calls_are_wasted_and_many_race_with_a_removal_of_access() {
     }
 }
 
+#[test]
+fn many_plans_promote_a_learner_and_restart_after_several_changes_of_the_members() {
+    let (count, mut promoting, mut restarting) = (thorough(300, 2_000), 0, 0);
+    for plan in (1..=count).map(|seed| fuzz::etcd_plan(FuzzProfile::Default, seed)) {
+        let has_fault = |is_wanted: &dyn Fn(&Fault) -> bool| plan.faults.iter().any(is_wanted);
+        let joins = |member| has_fault(&|it| it.kind == FaultKind::Join { member });
+        let (mut promotes, mut restarts) = (false, false);
+        for client in &plan.clients {
+            let mut changes = BTreeSet::new();
+            for step in &client.steps {
+                changes.extend(match step.op {
+                    Op::MemberAdd { new, .. } if joins(new) => Some(("add", new)),
+                    Op::MemberPromote { new } if joins(new) => Some(("promote", new)),
+                    Op::MemberRemove { old } => Some(("remove", old)),
+                    _ => None,
+                });
+                let follows = |it: &Fault| {
+                    use FaultKind::{Crash, Kill, Restart};
+                    matches!(it.kind, Kill { .. } | Crash { .. } | Restart { .. })
+                        && it.when.wait_for.is_some()
+                        && it.when.wait_for == step.when.label
+                };
+                restarts |= changes.len() >= 3 && has_fault(&follows);
+            }
+            promotes |= changes.iter().any(|(kind, _)| *kind == "promote");
+        }
+        promoting += u64::from(promotes);
+        restarting += u64::from(restarts);
+    }
+    eprintln!("of {count} plans, {promoting} promote and {restarting} restart");
+    assert!(promoting * 100 >= count * 12, "{promoting}");
+    assert!(restarting * 100 >= count * 6, "{restarting}");
+}
+
+#[test]
+fn most_watches_that_are_created_receive_an_event() {
+    let has_watch = |(plan, _): &(Plan, u64)| {
+        let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
+        // A single member is the cheapest to simulate.
+        steps.any(|step| step.op.is_watch()) && thorough(plan.cluster.members == 1, true)
+    };
+    let plans = (7_000_001..).map(|seed| (fuzz::plan(FuzzProfile::Default, seed), seed));
+    let (mut created, mut with_event) = (0, 0);
+    for (plan, seed) in plans.filter(has_watch).take(thorough(30, 200)) {
+        let run = run_plan(plan, seed, None);
+        for call in Calls::of(&run.history).by_number.values() {
+            if let (true, Some(Outcome::Ok(reply))) = (call.op.is_watch(), call.outcome) {
+                created += 1;
+                with_event += reply
+                    .watched
+                    .iter()
+                    .filter(|it| !it.changes.is_empty())
+                    .count();
+            }
+        }
+    }
+    eprintln!("{with_event} of {created} watches have an event");
+    assert!(with_event * 100 > created * 55);
+}
+
 /// Returns the seed of a generated plan with preemption that shows `bug`. No other window delays the calls. The search begins
 /// at `known`, which currently shows the bug, or at 1 in a thorough run.
 fn seed_that_shows(bug: Bug, known: u64, is_wanted: fn(&Op) -> bool) -> Option<u64> {
@@ -204,13 +264,13 @@ fn seed_that_shows(bug: Bug, known: u64, is_wanted: fn(&Op) -> bool) -> Option<u
 
 #[test]
 fn generated_plans_find_a_read_that_checks_one_view_and_serves_another() {
-    assert!(seed_that_shows(Bug::ReadLoadsViewTwice, 217, |_| true).is_some());
+    assert!(seed_that_shows(Bug::ReadLoadsViewTwice, 261, |_| true).is_some());
 }
 
 #[test]
 fn generated_plans_find_a_lease_that_ends_between_two_reads() {
     let revokes = |op: &Op| matches!(op, Op::LeaseRevoke { .. });
-    assert!(seed_that_shows(Bug::LeaseTimeRacesRevoke, 205, revokes).is_some());
+    assert!(seed_that_shows(Bug::LeaseTimeRacesRevoke, 701, revokes).is_some());
 }
 
 #[test]
@@ -223,4 +283,27 @@ fn generated_plans_recreate_an_admin_during_that_admins_call() {
         .filter(has_race)
         .map(|seed| run_seed(FuzzProfile::Auth, seed));
     assert!(runs.any(|run| run.marks["admin-recreated-in-flight"] > 0));
+}
+
+#[test]
+fn generated_calls_have_numbers_outside_their_valid_ranges() {
+    let plans = (1..=300).map(|seed| fuzz::etcd_plan(FuzzProfile::Default, seed));
+    let steps = plans.flat_map(|it| it.clients).flat_map(|it| it.steps);
+    let mut negative = BTreeSet::new();
+    for step in steps.filter(|step| step.when.at_revision.is_none()) {
+        negative.extend(match step.op {
+            Op::Get { limit: ..0, .. } => Some("limit"),
+            Op::Get { revision: ..0, .. } => Some("read"),
+            Op::WatchWith {
+                start_revision: ..0,
+                ..
+            } => Some("watch"),
+            Op::HashKvAt { revision: ..0 } => Some("hash"),
+            Op::Compact { revision: ..-1 } => Some("compaction"),
+            Op::LeaseGrant { ttl: ..-1, .. } => Some("TTL"),
+            Op::Put { lease: ..-1, .. } => Some("lease"),
+            _ => None,
+        });
+    }
+    assert_eq!(negative.len(), 7, "{negative:?}");
 }

@@ -290,7 +290,11 @@ pub(super) fn auth_error(status: &Status) -> Option<Text> {
 fn parse_cancel_reason(reason: &str) -> Status {
     let formatted = reason.strip_prefix("rpc error: code = ");
     let Some((name, message)) = formatted.and_then(|rest| rest.split_once(" desc = ")) else {
-        return Status::unknown(reason);
+        // Like etcd's client, recognise this error by its text alone.
+        return match Refusal::from_message(reason) {
+            Some(Refusal::Compacted) => Status::out_of_range(reason),
+            _ => Status::unknown(reason),
+        };
     };
     let mut codes = (0..=16).map(Code::from_i32);
     let code = codes.find(|code| code_name(&Status::new(*code, "")) == name);

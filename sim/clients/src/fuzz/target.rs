@@ -96,6 +96,15 @@ impl Target {
         }
     }
 
+    /// Returns the weight of changes of the members among the episodes, for each spare machine. On Gatehouse, sequences
+    /// change the members too.
+    pub(super) fn membership_weight(self) -> u64 {
+        match self {
+            Target::Etcd => 4,
+            _ => 1,
+        }
+    }
+
     /// Returns the highest number of different calls in a race. Without stalls, most of them miss their moment.
     pub(super) fn racers_max(self) -> u64 {
         match self {

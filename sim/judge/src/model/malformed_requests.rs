@@ -14,6 +14,7 @@ pub(crate) fn may_have_defect(op: &Op, message: &str) -> Option<bool> {
         "value is provided" => puts.any(|put| put.options.ignore_value && !put.value.is_empty()),
         "lease is provided" => puts.any(|put| put.options.ignore_lease && put.lease != 0),
         "duplicate key given in txn request" => has_duplicate_key(op),
+        "mvcc: required revision has been compacted" => op.as_watch()?.start_revision < 0,
         // Flags set these two limits, and a history does not record them.
         "too many operations in txn request" => matches!(op, Op::Txn { .. }),
         "request is too large" => true,
@@ -73,6 +74,8 @@ mod tests {
         let delete = |key, end| json!({"do": "delete", "key": key, "range_end": end});
         let keep = |option: &str, value, lease| json!({"do": "put-with", "key": "a", "value": value, "lease": lease, "options": {option: true}});
         let txn = |success: &[Value], failure: &[Value]| json!({"do": "txn", "success": success, "failure": failure});
+        let watch =
+            |start| json!({"do": "watch", "key": "a", "start_revision": start, "for_ms": 1});
         let either = txn(&[put("a")], &[put("a")]);
         let duplicate = "duplicate key given in txn request";
         // Each row has the error, a request with its defect, and a similar request without it.
@@ -87,6 +90,11 @@ mod tests {
                 "lease is provided",
                 txn(&[], &[keep("ignore_lease", "", 1)]),
                 txn(&[], &[keep("ignore_value", "", 1)]),
+            ),
+            (
+                "mvcc: required revision has been compacted",
+                watch(-1),
+                watch(1),
             ),
             (duplicate, txn(&[either.clone(), put("a")], &[]), either),
             (

@@ -100,7 +100,7 @@ pub fn describe_op(op: &Op) -> String {
             all
         }
         Op::Get {
-            revision: revision @ 1..,
+            revision: revision @ (..=-1 | 1..),
             ..
         } => json!({ "revision": revision }),
         _ => return describe_without_options(op),

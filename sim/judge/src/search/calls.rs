@@ -210,7 +210,7 @@ fn ensure_not_ended_by_compaction(call: &ObservedCall<'_>) -> Result<(), Unsuppo
 
 /// Returns whether the response depends on which revisions have been compacted.
 fn depends_on_compaction(op: &Op) -> bool {
-    leaf_ops(op).any(|op| matches!(op, Op::Compact { .. } | Op::Get { revision: 1.., .. }))
+    leaf_ops(op).any(|op| matches!(op, Op::Compact { .. } | Op::Get { revision: ..=-1 | 1.., .. }))
 }
 
 /// Returns a copy of `calls` in which only the calls whose indices are in `set` keep their responses. The outcome of

@@ -2,5 +2,6 @@
 
 pub(super) mod admin;
 pub(super) mod auth;
+pub(super) mod extremes;
 pub(super) mod mix;
 pub(super) mod requests;

@@ -6,13 +6,15 @@ use super::model::ROOT;
 use super::script::listening_ms;
 use crate::fuzz::SharedOrDisposableCluster::Shared;
 use crate::fuzz::calls::auth::auth_query;
+use crate::fuzz::calls::extremes::set_extreme_argument;
 use crate::fuzz::focused_builder::ANONYMOUS;
-use crate::fuzz::initial_state::RANGES;
+use crate::fuzz::initial_state::{KEYS, RANGES};
+use crate::fuzz::ops::plain_put;
 use crate::fuzz::steps::{ANY_MEMBER, LEADER};
 use crate::fuzz::target::{Feature, Target};
 use crate::fuzz::{LIVE_LEASE_IDS, live};
 use crate::plan::RelativeRevision::{Compacted, Latest};
-use crate::plan::{MemberRole, MemberSelector, PlanStep};
+use crate::plan::{MemberRole, MemberSelector, PlanStep, RandomRange};
 use gatehouse_judge::operations::leaf_ops;
 use gatehouse_judge::record::{HealthProbe, Op};
 use gatehouse_judge::text::Text;
@@ -24,6 +26,9 @@ const ELECTION: &str = "b";
 
 /// A key that no call writes. A watch without events takes other paths through a server than a busy one.
 const QUIET_KEY: &str = "b1";
+
+/// Probability that a key of a watch is written while the watch is open.
+const WRITTEN_SHARE: f64 = 0.85;
 
 /// Probability that a call uses an object of the [`Focus`].
 const FOCUS_SHARE: f64 = 0.85;
@@ -152,6 +157,26 @@ impl Generator {
         }
     }
 
+    /// Usually lets another client write a key of `call` while it is open, if it is a watch. `call` must be sent next.
+    pub(super) fn write_during(&mut self, call: &mut Call) -> Option<()> {
+        let watch = call.step.op.as_watch()?;
+        let range = KeyRange::new(watch.key, watch.range_end);
+        let keys = Vec::from_iter(KEYS.into_iter().filter(|key| range.contains(key)));
+        let is_useful = self.model.allows(&call.user, &call.step.op);
+        let key = self.rng.pick(&keys);
+        let key = key.filter(|_| is_useful && self.rng.chance(WRITTEN_SHARE))?;
+        let put = PlanStep::plain(plain_put(key, &self.requests.value()));
+        let (member, call_ms) = (self.member(), self.script.call_ms);
+        let mut put = self.call(put, ROOT, member, Sender::Racer)?;
+        let (low, high) = (0, call_ms);
+        put.step.when.wait_for_start = Some(self.script.label(&mut call.step));
+        put.step.when.after_ms = Some(RandomRange { low, high });
+        let for_ms = listening_ms(&mut call.step.op)?;
+        *for_ms = (3 * call_ms).max(*for_ms);
+        self.send_aside(put);
+        Some(())
+    }
+
     /// Lets a read take the main client's pause, which a repeated step would make before every repetition.
     pub(super) fn end_pause(&mut self) {
         if self.script.has_long_pause() {
@@ -267,7 +292,7 @@ impl Generator {
     }
 
     fn watch(&mut self) -> Op {
-        if self.rng.chance(0.15) {
+        if self.rng.chance(0.1) {
             (self.requests.keys, self.requests.ranges) = (vec![QUIET_KEY], vec![(QUIET_KEY, "c")]);
         }
         match self.requests.watch(1, &mut self.rng) {
@@ -427,7 +452,9 @@ impl Generator {
                 self.leave_unread(step);
             }
         }
-        if sender == Sender::Main {
+        if self.rng.chance(self.mix.extreme_share) {
+            set_extreme_argument(&mut step.op, &mut self.rng);
+        } else if sender == Sender::Main {
             self.make_revision_relative(step);
         }
         // Concurrent calls on a lease use the IDs that follow its own.
@@ -456,7 +483,7 @@ impl Generator {
         }
     }
 
-    /// Lets the client fill in most revisions, because it knows them better than the model. A few are far off.
+    /// Lets the client fill in most revisions, because it knows them better than the model.
     fn make_revision_relative(&mut self, step: &mut PlanStep) {
         let revision = match &step.op {
             Op::Compact { revision } | Op::HashKvAt { revision } => *revision,
@@ -470,7 +497,6 @@ impl Generator {
                 .unwrap_or(0),
         };
         if step.op.is_watch() && revision == 0 && self.rng.chance(0.8) {
-            // Nothing is written while the main client listens.
             step.when.at_revision = Some(Latest(1 - self.rng.logarithmic(1, 15).cast_signed()));
             step.when.resume = step
                 .when
@@ -482,11 +508,9 @@ impl Generator {
                 revision - self.model.compacted,
                 revision - self.model.revision,
             );
-            step.when.at_revision = Some(match self.rng.chance(0.03) {
-                true => Latest(
-                    self.rng.logarithmic(1, 1 << 62).cast_signed() * self.rng.one_of(&[-1, 1]),
-                ),
-                false if self.model.compacted > 0 && ahead.abs() < back.abs() => Compacted(ahead),
+            let is_near_compaction = self.model.compacted > 0 && ahead.abs() < back.abs();
+            step.when.at_revision = Some(match is_near_compaction {
+                true => Compacted(ahead),
                 false => Latest(back),
             });
         }

@@ -258,10 +258,15 @@ impl Generator {
 
     /// Restarts one member or all of them, after a pause in which they may store their state.
     pub(super) fn restart_members(&mut self) {
-        let members = match self.rng.chance(0.3) {
-            true => self.serving(),
-            false => vec![self.member()],
-        };
+        let added = self
+            .model
+            .voters
+            .range(self.script.plan.cluster.members + 1..);
+        let mut members = self.serving();
+        members.extend(added.filter(|it| !self.is_absent(**it)));
+        if self.rng.chance(0.7) {
+            members = vec![self.rng.one_of(&members)];
+        }
         let at_ms = self.rng.logarithmic(4, 511);
         self.kill(members, at_ms);
         self.script

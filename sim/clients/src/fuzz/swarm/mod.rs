@@ -78,7 +78,7 @@ impl Generator {
             }
             Episode::Fault => self.lone_fault(),
             Episode::Outage => self.outage(),
-            Episode::Membership => self.change_membership(),
+            Episode::Membership => self.reconfigure(),
             Episode::RollingRestart => self.rolling_restart(),
             Episode::ForcedNewCluster => self.force_new_cluster(),
             Episode::FullStore => self.full_store(),
@@ -126,6 +126,7 @@ impl Generator {
         }
         if let Some(mut call) = self.draw_call(kind, member, Sender::Main) {
             self.vary_member(&mut call.step);
+            self.write_during(&mut call);
             self.send(call);
         }
     }

@@ -78,8 +78,18 @@ impl Generator {
         self.script.pause_until(ready_ms);
     }
 
+    /// Changes the members a few times. Only a restart shows whether they have stored each change.
+    pub(super) fn reconfigure(&mut self) {
+        for _ in 0..self.rng.one_of(&[1, 1, 2, 3]) {
+            self.change_membership();
+        }
+        if !self.mix.faults.is_empty() && self.rng.chance(0.6) {
+            self.restart_members();
+        }
+    }
+
     /// Removes a voter, adds a member that starts, or does both.
-    pub(super) fn change_membership(&mut self) {
+    fn change_membership(&mut self) {
         let (serving, member) = (self.serving(), self.member());
         if serving.len()
             != self
@@ -188,7 +198,12 @@ impl Generator {
         }
         // Later calls at the learner would expect that it never starts.
         if self.model.learner == Some(new) {
-            let promotes = self.rng.chance(0.7);
+            let promotes = self.rng.chance(0.8);
+            // The first attempt may come before the learner has caught up.
+            if promotes {
+                self.send_as_root(Op::MemberPromote { new });
+                self.script.pause(election_ms);
+            }
             self.send_as_root(match promotes {
                 true => Op::MemberPromote { new },
                 false => Op::MemberRemove { old: new },

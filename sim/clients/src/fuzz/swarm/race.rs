@@ -288,6 +288,7 @@ impl Generator {
             if let Some(stall_ms) = stall_ms.filter(|_| racer.step.when.timeout_ms.is_none()) {
                 racer.step.when.timeout_ms = Some(TIMEOUT_MS + stall_ms);
             }
+            self.write_during(racer);
             self.send_aside(racer.clone());
         }
     }

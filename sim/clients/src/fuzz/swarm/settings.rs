@@ -56,6 +56,8 @@ pub(super) struct Mix {
     pub(super) denied_share: f64,
     /// Share of the calls that are sent several times.
     pub(super) batch_share: f64,
+    /// Share of the calls in which one number is extreme.
+    pub(super) extreme_share: f64,
     /// Highest number of copies of a read in a race.
     pub(super) copies: u64,
     /// Whether a token is used before every member can have heard of its login.
@@ -104,12 +106,7 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
     keys.retain(|key| *key == KEYS[0] || rng.chance(0.6));
     Mix {
         kinds: kinds(&topics, has_users, rng),
-        episodes: episodes(
-            plan,
-            (is_simulated, !faults.is_empty()),
-            (has_quota, forces),
-            rng,
-        ),
+        episodes: episodes(plan, (target, !faults.is_empty()), (has_quota, forces), rng),
         rivals: rivals(
             plan,
             if has_users {
@@ -139,6 +136,7 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         lease_share: f64::from(topics.contains(&Topic::Leases)) * rng.one_of(&[0.3, 0.7]),
         denied_share: rng.one_of(&[0.05, 0.3, 0.6]),
         batch_share: rng.one_of(&[0.0, 0.0, 0.05, 0.3]),
+        extreme_share: f64::from(is_simulated) * rng.one_of(&[0.0, 0.02, 0.02, 0.15]),
         copies: copies(target, plan, has_stalls),
         is_eager: rng.chance(if target == Target::Etcd { 0.15 } else { 0.6 }),
         forces,
@@ -231,14 +229,16 @@ fn kinds(topics: &[Topic], has_users: bool, rng: &mut Rng) -> Vec<(u64, CallKind
 
 fn episodes(
     plan: &Plan,
-    (is_simulated, has_faults): (bool, bool),
+    (target, has_faults): (Target, bool),
     (has_quota, forces): (bool, bool),
     rng: &mut Rng,
 ) -> WeightedChoices<Episode> {
     let mut some = |weight: u64| weight * rng.one_of(&[0, 1, 1, 3]);
     let is_replicated = plan.cluster.members > 2;
     // Races are hard to aim in real time.
+    let is_simulated = target.has(Feature::Simulation);
     let sequences = if is_simulated { 5 } else { 60 };
+    let membership = plan.cluster.spares * target.membership_weight();
     WeightedChoices::all_of(&[
         (sequences + some(5), Episode::Sequence),
         (12 + some(8), Episode::Race),
@@ -248,7 +248,7 @@ fn episodes(
             some(5 * u64::from(has_faults && is_replicated)),
             Episode::Outage,
         ),
-        (some(plan.cluster.spares), Episode::Membership),
+        (some(membership), Episode::Membership),
         (some(u64::from(has_faults)), Episode::RollingRestart),
         (4 * u64::from(forces), Episode::ForcedNewCluster),
         (20 * u64::from(has_quota), Episode::FullStore),

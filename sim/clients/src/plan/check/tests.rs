@@ -308,10 +308,6 @@ fn plan_with_an_invalid_transaction_is_rejected() {
             txn_of(&txn_of("do = \"user-list\"")),
             "client \"alice\", step 2, success: a transaction can contain only put, get, delete and txn",
         ),
-        (
-            txn_of("do = \"get\", key = \"k\", revision = -1"),
-            "client \"alice\", step 2: the revision must not be negative",
-        ),
     ];
     for (step, message) in rows {
         assert_eq!(validation_error(&plan(&step)), message);

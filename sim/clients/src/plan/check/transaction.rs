@@ -1,8 +1,6 @@
 //! Validates the operations of steps. Rejects:
 //!
 //! - transactions that nest too deeply, are too large, or contain anything but key-value calls;
-//! - reads at negative revisions, which the server treats as the newest revision, or as a compacted one inside a
-//!   transaction;
 //! - lease ID 0, for which the server would choose the ID;
 //! - watches on empty ranges.
 
@@ -20,12 +18,9 @@ const TXN_DEPTH_MAX: usize = 8;
 /// Maximum duration of a watch, in milliseconds. No run lasts longer.
 const WATCH_MS_MAX: u64 = 3_600_000;
 
-/// Validates the arguments of `op`. Only transactions, reads, watches and calls that need a lease ID are checked.
+/// Validates the arguments of `op`. Only transactions, watches and calls that need a lease ID are checked.
 /// `depth` is the nesting depth of `op`, which is 1 for an operation that is not inside a transaction.
 pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
-    if op.as_get().is_some_and(|get| get.revision < 0) {
-        return invalid(field, "the revision must not be negative");
-    }
     if let Op::LeaseGrant { lease: 0, .. }
     | Op::Lock { lease: 0, .. }
     | Op::Unlock { lease: 0, .. }
@@ -82,12 +77,6 @@ fn check_watch(field: &str, watch: NormalisedWatch<'_>) -> CheckResult {
         return invalid(
             format!("{field}, key"),
             "a watch needs a key or a non-empty range",
-        );
-    }
-    if watch.start_revision < 0 {
-        return invalid(
-            format!("{field}, start_revision"),
-            "the revision must not be negative",
         );
     }
     if !(1..=WATCH_MS_MAX).contains(&for_ms) {

@@ -91,7 +91,10 @@ impl Keyspace {
             }
             op => self.leases.check(op),
         })?;
+        // Only in a transaction is a negative revision an old one, and not the current one (etcd's `checkRange`).
+        let is_too_old = |at| matches!(op, Op::Txn { .. }) && at != 0 && at < self.compacted;
         self.check_each(op, &|op| match op {
+            _ if op.as_get().is_some_and(|get| is_too_old(get.revision)) => Err(Refusal::Compacted),
             _ if let Some(get) = op.as_get() => self.check_readable(get.revision),
             Op::HashKvAt { revision } => self.check_readable(*revision),
             Op::Compact { revision } if *revision > self.revision => Err(Refusal::FutureRevision),

@@ -5,7 +5,7 @@ use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::facts::requirements::CallAuthorisationCategory as Category;
 use crate::model::inconclusive_errors::{LEARNER, is_inconclusive};
-use crate::model::{Refusal, adds_data};
+use crate::model::{Refusal, adds_data, may_have_defect};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
 use crate::record::{Op, Outcome};
@@ -44,6 +44,7 @@ fn is_possible(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, call: &Call<'_>) 
             log.indices(local).count() >= BACKLOG_MAX
         }
         None => true,
+        Some(_) if may_have_defect(call.op, message) == Some(true) => true,
         Some(error) if is_denial(error) || is_about_members => true,
         Some(Refusal::UserNotFound) => {
             let may_lack_user = indexed.token(call).is_some_and(|token| {
