@@ -109,6 +109,12 @@ bugs! {
     KeyRotationD = "key-rotation/d" [P7],
     /// A watch that was opened with a JWT stays open although the JWT's signing key is no longer trusted.
     KeyRotationE = "key-rotation/e" [P13],
+    /// A RangeStream or a backup continues although the key that signed its JWT is no longer trusted.
+    KeyRotationF = "key-rotation/f" [P13],
+    /// A RangeStream checks its caller only for the first chunk.
+    RangeStreamCheckedOnce = "range-stream-checked-once" [P13],
+    /// A deposed leader tells a caller who has lost access why a change of the members cannot be made.
+    ClusterErrorUnchecked = "cluster-error-unchecked" [P2],
     /// A client is taken for the user in its certificate although the member runs without `--client-cert-auth`.
     CertificateNameWithoutFlag = "certificate-name-without-flag" [P1 P2 P4 P8 P12 P16],
     /// A token that an identity provider issued for another audience is accepted.
@@ -275,6 +281,8 @@ bugs! {
     V2DecidedByReceiver = "v2-decided-by-receiver" [P20],
     /// A v2 watch ignores its `waitIndex`, and waits for the next change.
     V2WatchSkipsHistory = "v2-watch-skips-history" [P20 P34],
+    /// Any change that a v2 watch does not report ends it, as if its caller had lost access.
+    V2WatchEndsEarly = "v2-watch-ends-early" [P20],
     /// A member with an empty data directory starts as a new member, without asking its peers whether it has run
     /// before. If it has lost its data, it then votes without the log entries that it once acknowledged.
     BlankVotesAtOnce = "blank-votes-at-once" [P11],

@@ -64,8 +64,8 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// `token` identifies the call's auth token, if it has one, by the number of the call that produced the token.
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
 
-    /// Reports that `call` is the renewal at `position`, counted from 0, on the keep-alive stream of the call `first`.
-    fn note_renewal(&self, _first: u64, _position: u64, _call: u64) {}
+    /// Reports that `call` is the request at `position`, counted from 0, on the stream of the call `first`.
+    fn note_kept_stream(&self, _first: u64, _position: u64, _call: u64) {}
 
     /// Returns how long the simulator has so far delayed any member or call.
     fn injected_delay(&self) -> std::time::Duration {

@@ -167,8 +167,8 @@ impl ClientEnvironment for RunContext {
         call
     }
 
-    fn note_renewal(&self, first: u64, position: u64, call: u64) {
-        self.recorder.note_renewal(first, position, call);
+    fn note_kept_stream(&self, first: u64, position: u64, call: u64) {
+        self.recorder.note_kept_stream(first, position, call);
     }
 
     fn holds(&self) -> Option<&dyn ClientHolds> {

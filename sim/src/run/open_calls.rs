@@ -1,5 +1,6 @@
-//! Adds to the verdict of a stuck run the calls that were still open at its end, and what each of them waited for.
+//! Adds to the verdict of an unfinished run the calls that were still open at its end, and what each of them waited for.
 
+use super::time_limit;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::finding::RunFinding;
@@ -9,10 +10,13 @@ use std::collections::BTreeMap;
 
 const NAMED_CALLS_MAX: usize = 4;
 
-/// Extends `finding` if it is `stuck` and blames no call. The open calls become only related subjects, because any of them
+/// Extends `finding` if its run is stuck or has reached its time limit, and it blames no call. The open calls become only related subjects, because any of them
 /// may be a victim, and a smaller plan may be stuck in another.
 pub(super) fn add(finding: &mut RunFinding, plan: &Plan, history: &History) {
-    if finding.verdict.kind != VerdictKind::Stuck || !finding.verdict.calls.is_empty() {
+    let verdict = &finding.verdict;
+    let is_unfinished =
+        verdict.kind == VerdictKind::Stuck || verdict.sentence.starts_with(time_limit::SENTENCE);
+    if !is_unfinished || !verdict.calls.is_empty() {
         return;
     }
     let mut calls = calls::read(history);

@@ -140,7 +140,8 @@ impl<'r> Simulation<'r> {
             simulation(plan);
         });
         if let Err(payload) = ended {
-            self.recorder.report(of_panic(self.plan, payload.as_ref()));
+            self.recorder
+                .report(of_panic(self.plan, &self.recorder, payload.as_ref()));
         }
     }
 }
@@ -166,13 +167,13 @@ fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
 /// - "stuck" if madsim aborted the run because of a deadlock, or if a task loops without yielding;
 /// - "stuck" or "undecided" at the time limit;
 /// - "violation" if the server or the simulator's own code panicked.
-fn of_panic(plan: &Plan, payload: &(dyn Any + Send)) -> RunFinding {
+fn of_panic(plan: &Plan, recorder: &HistoryRecorder, payload: &(dyn Any + Send)) -> RunFinding {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
         .or_else(|| payload.downcast_ref::<&str>().copied())
         .unwrap_or("a panic without a message");
     if text.starts_with(TIME_LIMIT_PANIC) {
-        time_limit::finding(plan)
+        time_limit::finding(plan, recorder.delayed_time())
     } else if text.starts_with(watchdog::LOOP_MESSAGE) {
         RunFinding::stuck(text.to_owned())
     } else if text.starts_with(DEADLOCK_PANIC) {

@@ -1,30 +1,54 @@
 //! Decides whether the plan or the cluster is the reason why a run has reached `limit_ms`.
 
 use super::probes::liveness::LivenessCheckTimeouts;
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{Plan, TIMEOUT_MS};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, V2Ask};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub(super) fn finding(plan: &Plan) -> RunFinding {
-    let (limit, planned) = (plan.limit_ms, planned_ms(plan));
-    let sentence = format!("the run did not finish within {limit} ms of virtual time (limit_ms)");
-    let needed = Duration::from_millis(planned) + LivenessCheckTimeouts::of(plan).service;
+pub(super) const SENTENCE: &str = "the run did not finish";
+
+/// `delayed` is the time for which the simulator has delayed a member or a call.
+pub(super) fn finding(plan: &Plan, delayed: Duration) -> RunFinding {
+    let limit = plan.limit_ms;
+    let sentence = format!("{SENTENCE} within {limit} ms of virtual time (limit_ms)");
+    let needed =
+        Duration::from_millis(needed_ms(plan, delayed)) + LivenessCheckTimeouts::of(plan).service;
     if needed < Duration::from_millis(limit) {
         return RunFinding::stuck(sentence);
     }
     let advice = format!(
-        "the steps with their after_ms and for_ms, and the final check, can take {} ms, so raise limit_ms",
+        "the steps with their pauses and timeouts, and the final check, can take {} ms, so raise limit_ms",
         needed.as_millis()
     );
     RunFinding::undecided(Property::P17, format!("{sentence}; {advice}"))
 }
 
-/// Returns the duration of the longest chain of steps on a cluster that answers promptly.
-fn planned_ms(plan: &Plan) -> u64 {
-    let call_ms = 2 * (plan.round_trip_ms() + plan.sync_ms());
+/// Returns the time that a correct cluster may need before the liveness check, and for the delays that outlast the clients.
+fn needed_ms(plan: &Plan, delayed: Duration) -> u64 {
+    let limits = plan.time_limits();
+    let faults = plan.faults.iter().map(|fault| match fault.when.for_ms {
+        None if fault.kind.lasts() => plan.limit_ms,
+        length => length.map_or(0, |it| it.high) + limits.recovery_ms,
+    });
+    let disturbed_ms = faults.sum::<u64>() + u64::try_from(delayed.as_millis()).unwrap_or(0);
+    let answered_ms = match plan.unsuitable_setting() {
+        Some(_) => plan.limit_ms,
+        None => chain_ms(plan, limits.response_ms) + disturbed_ms,
+    };
+    // Without retries, a call ends at its timeout, however long a fault lasts.
+    let clients_ms = match plan.clients.iter().any(|it| it.retry) {
+        true => answered_ms,
+        false => answered_ms.min(chain_ms(plan, u64::MAX)),
+    };
+    let setup_ms = plan.setup.len() as u64 * limits.response_ms;
+    2 * plan.cluster.election_ms + setup_ms + clients_ms + plan.longest_delay_ms()
+}
+
+/// Returns the duration of the longest chain of steps, if the cluster answers within `response_ms`.
+fn chain_ms(plan: &Plan, response_ms: u64) -> u64 {
     let mut ends: BTreeMap<&str, u64> = BTreeMap::new();
     // Each pass follows one more wait. A valid plan has no cycle of waits.
     loop {
@@ -35,6 +59,17 @@ fn planned_ms(plan: &Plan) -> u64 {
                 let listening = match &step.op {
                     Op::Observe { for_ms, .. } => *for_ms,
                     op => op.as_watch().map_or(0, |watch| watch.for_ms),
+                };
+                let timeout_ms = step.when.timeout_ms.unwrap_or(TIMEOUT_MS);
+                let call_ms = match step.op {
+                    Op::Lock { .. }
+                    | Op::Campaign { .. }
+                    | Op::Observe { .. }
+                    | Op::V2 {
+                        ask: V2Ask::Watch { .. },
+                        ..
+                    } => timeout_ms,
+                    _ => timeout_ms.min(response_ms),
                 };
                 let pause = step.when.after_ms.map_or(0, |it| it.high);
                 let awaited = step.awaited().filter_map(|label| ends.get(label).copied());
@@ -48,6 +83,61 @@ fn planned_ms(plan: &Plan) -> u64 {
         }
         if ends == before || longest > plan.limit_ms {
             return longest;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_judge::verdict::VerdictKind::{Stuck, Undecided};
+
+    #[test]
+    fn run_is_stuck_only_if_its_plan_leaves_enough_time() {
+        let pause = "fault = [{ kind = 'pause', member = 1";
+        for (settings, step, delayed_s, kind) in [
+            ("", "'get', key = 'k', repeat = 99", 0, Stuck),
+            ("", "'get', key = 'k', repeat = 99", 60, Undecided),
+            ("", "'get', key = 'k', after_ms = 119000", 0, Undecided),
+            (
+                "",
+                "'lock', name = 'k', lease = 1, repeat = 99",
+                0,
+                Undecided,
+            ),
+            (
+                "cluster.sync_ms = 999",
+                "'get', key = 'k', repeat = 99",
+                0,
+                Undecided,
+            ),
+            (
+                &format!("{pause}, for_ms = 999 }}]"),
+                "'get', key = 'k', repeat = 99",
+                0,
+                Stuck,
+            ),
+            (
+                &format!("{pause} }}]"),
+                "'get', key = 'k', repeat = 99",
+                0,
+                Undecided,
+            ),
+            (
+                &format!("{pause} }}]"),
+                "'get', key = 'k', repeat = 9",
+                0,
+                Stuck,
+            ),
+        ] {
+            let text = format!(
+                "version = 1\nname = 'p'\n{settings}\nclient = [{{ name = 'c', steps = [{{ do = {step} }}] }}]"
+            );
+            let found = finding(
+                &toml::from_str(&text).unwrap(),
+                Duration::from_secs(delayed_s),
+            );
+            assert_eq!(found.verdict.kind, kind, "{text}");
         }
     }
 }

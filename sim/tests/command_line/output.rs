@@ -120,7 +120,7 @@ fn stuck_run_names_its_open_calls_and_what_they_wait_for() {
     assert_has(
         &stdout(&simulate(report.path(), &["run", file.to_str().unwrap()])),
         &[
-            "stuck P17: the run did not finish",
+            "undecided P17: the run did not finish",
             "waits for y, which c2 holds",
             "waits for x, which c1 holds",
         ],

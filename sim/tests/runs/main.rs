@@ -16,6 +16,7 @@ mod revocation_table;
 mod shrinking;
 #[path = "../size/mod.rs"]
 mod size;
+mod user_plans;
 
 use gatehouse_judge::record::{
     Event, HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup,
@@ -90,14 +91,11 @@ fn verdict_is_undecided_if_a_run_has_too_few_calls() {
 }
 
 #[test]
-fn verdict_is_stuck_if_the_run_exceeds_its_time_limit() {
+fn verdict_is_undecided_if_a_fault_outlasts_the_time_limit() {
     let run = run_plan(UNANSWERED, false);
-    assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
+    assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("P17")));
     let (limit, open) = run.verdict.sentence.split_once("; call ").unwrap();
-    assert_eq!(
-        limit,
-        "the run did not finish within 30000 ms of virtual time (limit_ms)"
-    );
+    assert!(limit.starts_with("the run did not finish within 30000 ms of virtual time (limit_ms)"));
     assert!(open.ends_with(") waits for a response from n1"), "{open}");
     assert!(
         !run.history.events.is_empty(),
@@ -369,10 +367,10 @@ fn recording_raft_messages_does_not_change_the_trace_hash() {
 }
 
 #[test]
-fn history_records_whether_the_run_completed_or_got_stuck() {
+fn history_records_whether_the_run_completed() {
     let stuck = run_plan(UNANSWERED, false);
     let checked = gatehouse_judge::verdict_of(&stuck.history);
-    assert_eq!(checked.kind, VerdictKind::Stuck);
+    assert_eq!(checked.kind, VerdictKind::Undecided);
     assert_eq!(checked.sentence, stuck.verdict.sentence);
     let ended = run_plan(BASE, false).history;
     assert_eq!(ended.end(), Some(Ok(())));

@@ -258,7 +258,7 @@ fn calls_reach_the_member_that_a_fault_hits() {
 }
 
 #[test]
-fn log_of_a_stuck_run_names_its_members() {
+fn log_of_an_unfinished_run_names_its_members() {
     let lines = run_plan(super::UNANSWERED, false).verdict.explanation;
     assert!(lines[0].starts_with("n1 last logged"), "{lines:?}");
 }

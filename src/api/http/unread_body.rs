@@ -33,9 +33,7 @@ const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response {
     // These clients read the response while they are still sending, and draining would only delay their error.
     let is_grpc = header_starts_with(&request, header::CONTENT_TYPE, b"application/grpc");
-    let is_open_stream =
-        request.body().size_hint().exact().is_none() && has_request_stream(request.uri().path());
-    if is_grpc || is_open_stream || request.body().is_end_stream() {
+    if is_grpc || request.body().is_end_stream() || is_open_stream(&request) {
         return next.run(request).await;
     }
     let is_being_sent = !header_starts_with(&request, header::EXPECT, b"100-");
@@ -53,6 +51,10 @@ pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response 
         let _ = timeout(DRAIN_TIMEOUT, discard(body)).await;
     }
     response
+}
+
+fn is_open_stream(request: &Request) -> bool {
+    request.body().size_hint().exact().is_none() && has_request_stream(request.uri().path())
 }
 
 fn header_starts_with(request: &Request, name: header::HeaderName, prefix: &[u8]) -> bool {

@@ -223,14 +223,14 @@ impl Api {
         let token_was_ignored = caller == Caller::ANONYMOUS
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
-        let lacks_identity = missing_identity(&view, &caller, &op).is_some();
+        let is_denied = early_denial(&view, &caller, &op).is_some();
         drop(view);
         if self.exceeds_quota(&op) {
             // Boxed, so that it does not enlarge the future of every write.
             Box::pin(self.check_space(call, &caller, &op)).await?;
         }
-        if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
-            self.reject_without_identity(call, &caller, &op).await?;
+        if is_denied && !planted(Bug::AnonymousWritesProposed) {
+            self.deny_early(call, &caller, &op).await?;
         }
         let permits = self.admit_op(call, &caller, &op).await?;
         // The proposal releases its permits before the next grant can see its effect.
@@ -289,16 +289,16 @@ impl Api {
         Ok(Some(permits))
     }
 
-    /// Rejects a write without a log entry if its caller has no valid identity, so that such a client cannot load the
-    /// log. The rejection is linearizable like a read. The write may go on if the caller is acceptable by then.
-    async fn reject_without_identity(
+    /// Rejects a write without a log entry if [`early_denial`] applies, so that such a client cannot load the log. The
+    /// rejection is linearizable like a read. The write may go on if the caller is acceptable by then.
+    async fn deny_early(
         &self,
         call: &CallContext,
         caller: &Caller,
         op: &Op,
     ) -> Result<(), ApiError> {
         let view = self.node.linearizable_view(call.deadline()).await?;
-        let Some(error) = missing_identity(&view, caller, op) else {
+        let Some(error) = early_denial(&view, caller, op) else {
             return Ok(());
         };
         self.report_served(call, &view);
@@ -338,8 +338,9 @@ impl Api {
 }
 
 /// Returns the error with which `view` denies `op`, if `caller` is anonymous, is no user, or has a revoked credential.
-fn missing_identity(view: &ReadView, caller: &Caller, op: &Op) -> Option<ApplyError> {
-    if view.state.has_valid_identity(caller) {
+/// A membership change is checked for any caller: the log admits one at a time, so denied ones would delay those of `root`.
+fn early_denial(view: &ReadView, caller: &Caller, op: &Op) -> Option<ApplyError> {
+    if view.state.has_valid_identity(caller) && !matches!(op, Op::Member(_)) {
         return None;
     }
     view.state.permit(caller, op).err()

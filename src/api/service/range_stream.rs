@@ -10,13 +10,14 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
+use crate::credential::jwt::JwtKeyRemovalSignal;
 #[cfg(simulated)]
 use crate::hold::{self, HoldPoint};
 use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::charge_reads;
-use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
+use crate::state::{ApplyError, Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
 use crate::tuning;
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
@@ -30,6 +31,7 @@ pub(in crate::api) struct RangeResponseChunks {
     call: String,
     /// The caller's permission for this range is checked again for each further chunk.
     access: (Caller, KeyAndRangeEnd),
+    key_removal: JwtKeyRemovalSignal,
     first_chunk: Option<pb::RangeResponse>,
     /// Revision at which the values are read.
     revision: i64,
@@ -78,6 +80,7 @@ impl Api {
             #[cfg(simulated)]
             call: call.id().to_owned(),
             access: (caller, keys.range),
+            key_removal: call.token_validity().unwrap_or_default().into_key_removal(),
             first_chunk: None,
             _planted_view: planted(Bug::UnreadStreamPinsStoreA).then(|| Arc::clone(&view)),
             revision,
@@ -98,7 +101,12 @@ impl RangeResponseChunks {
         #[cfg(simulated)]
         hold::pass(self.node.member_id(), HoldPoint::RangeChunk(&self.call)).await;
         let (view, (caller, range)) = (self.node.view(), &self.access);
-        view.state.permit_open_watch(caller, range)?;
+        if self.key_removal.has_happened() && view.state.auth_enabled() {
+            return Err(ApplyError::InvalidAuthToken.into());
+        }
+        if !planted(Bug::RangeStreamCheckedOnce) {
+            view.state.permit_open_watch(caller, range)?;
+        }
         self.read_chunk(&view)
     }
 

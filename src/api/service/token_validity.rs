@@ -1,7 +1,8 @@
-//! Tells a watch or a waiting lock call when it must end because of the JWT with which it began.
+//! Tells a stream or a waiting lock call when it must end because of the JWT with which it began.
 
 use super::error::ApiError;
 use crate::credential::jwt::JwtKeyRemovalSignal;
+use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use std::future::pending;
 use std::time::Duration;
@@ -37,6 +38,14 @@ impl TokenValidity {
         TokenValidity {
             expiry: None,
             ..self
+        }
+    }
+
+    /// Returns the one condition that also applies to a response in chunks.
+    pub(super) fn into_key_removal(self) -> JwtKeyRemovalSignal {
+        match planted(Bug::KeyRotationF) {
+            true => JwtKeyRemovalSignal::default(),
+            false => self.key_removal,
         }
     }
 

@@ -32,7 +32,7 @@ impl RecordingClient {
         let renewed = async {
             let mut kept = match kept {
                 Some(kept) => {
-                    (self.environment).note_renewal(kept.first_call, kept.renewals, number);
+                    (self.environment).note_kept_stream(kept.first_call, kept.renewals, number);
                     // If the stream has just ended, the response says why.
                     let _ = kept.requests.try_send(request);
                     kept
@@ -83,7 +83,7 @@ impl RecordingClient {
             let mut kept = match kept {
                 Some(kept) => {
                     // The member knows all watches of a stream by the ID of the first.
-                    (self.environment).note_renewal(kept.first_call, 0, number);
+                    (self.environment).note_kept_stream(kept.first_call, 0, number);
                     let _ = kept.requests.send(request).await;
                     kept
                 }

@@ -313,7 +313,7 @@ pub enum SetupFailure {
 }
 
 /// Timeout for all set-up steps of a plan together. No fault is injected during the set-up, so a healthy cluster needs
-/// only one leader election and a few round trips. Injected delays extend it.
+/// only one leader election and a few round trips. A slow plan and injected delays extend it.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the plan's set-up steps in order, retrying each until it succeeds.
@@ -323,7 +323,11 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), SetupFailure> {
     let plan = Arc::clone(environment.plan());
     let start = tokio::time::Instant::now();
-    let is_overdue = || start.elapsed() > SETUP_TIMEOUT + environment.injected_delay();
+    let limits = plan.time_limits();
+    let planned =
+        Duration::from_millis(limits.recovery_ms + plan.setup.len() as u64 * limits.response_ms);
+    let is_overdue = || start.elapsed() > SETUP_TIMEOUT.max(planned) + environment.injected_delay();
+    let is_final = |code: &str| !matches!(code, "Unavailable" | "DeadlineExceeded");
     while !environment.has_leader() {
         if is_overdue() {
             return Err(SetupFailure::Stuck("no leader was elected".to_owned()));
@@ -343,9 +347,9 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
         environment: Arc::clone(&environment),
     };
     for step in &plan.setup {
-        let mut maybe_done = false;
+        let (mut step, mut maybe_done) = (step.clone(), false);
         loop {
-            let completed = client.attempt(step, None).await;
+            let completed = client.attempt(&step, None).await;
             match &completed.outcome {
                 Outcome::Ok(_) => {
                     environment
@@ -358,13 +362,13 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
                     if step.when.member == Some(MemberSelector::Named(MemberRole::Leader))
                         && Refusal::from_message(message) == Some(Refusal::NotLeader) => {}
                 // An earlier attempt with an unknown outcome took effect, so the retry is rejected as a duplicate.
-                Outcome::Refused { code, .. } if code != "Unavailable" && maybe_done => {
+                Outcome::Refused { code, .. } if is_final(code) && maybe_done => {
                     environment
                         .labels()
                         .returned(step.when.label.as_ref(), None);
                     break;
                 }
-                Outcome::Refused { code, message } if code != "Unavailable" => {
+                Outcome::Refused { code, message } if is_final(code) => {
                     let refusal = format!(
                         "call {}: set-up step \"{}\" was refused: {message}",
                         completed.number,
@@ -372,8 +376,12 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
                     );
                     return Err(SetupFailure::Refused(refusal));
                 }
-                Outcome::Refused { .. } => {}
-                Outcome::Unknown { .. } => maybe_done = true,
+                outcome => {
+                    maybe_done |= matches!(outcome, Outcome::Unknown { .. });
+                    // The step's own timeout may be too short for the plan's network and disks.
+                    let timeout_ms = step.when.timeout_ms.unwrap_or(TIMEOUT_MS);
+                    step.when.timeout_ms = Some(timeout_ms.max(limits.response_ms));
+                }
             }
             if is_overdue() {
                 return Err(SetupFailure::Stuck(format!(

@@ -2,7 +2,7 @@
 //! healthy cluster. A healthy cluster may be slow, but has no faults and is configured as "Slow networks and disks" in
 //! `docs/running.md` recommends.
 
-use super::{Plan, PlanStep};
+use super::{FaultKind, Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Overhead of one log entry and its raft messages, in bytes, not counting the entry's keys and values. The estimate
@@ -180,6 +180,36 @@ impl Plan {
             && self.setup.iter().chain(clients).all(is_checkable)
             && cluster.election_ms >= self.suitable_election_ms()
             && self.longest_call_ms() <= self.request_timeout_ms()
+    }
+
+    /// Returns the longest time for which the windows, or the faults of single messages, can delay a task.
+    pub fn longest_delay_ms(&self) -> u64 {
+        let messages = self.faults.iter().map(|fault| match &fault.kind {
+            FaultKind::Messages { fates } => fates.ms.high,
+            _ => 0,
+        });
+        (self.windows.iter().map(|it| it.ms.high)).fold(messages.sum(), u64::max)
+    }
+
+    /// Describes the setting with which no cluster need keep a leader, if the plan has one.
+    pub fn unsuitable_setting(&self) -> Option<String> {
+        let round_trip_ms = self.network.latency_ms.low + self.network.latency_ms.high;
+        let (election_ms, sync_ms) = (self.cluster.election_ms, self.sync_ms());
+        let short = "the plan's election timeout (election_ms) is too short for";
+        // `docs/running.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
+        if 2 * round_trip_ms > election_ms {
+            return Some(format!("{short} network round trips of {round_trip_ms} ms"));
+        }
+        // "Set `--election-timeout` to at least five round trips between members plus four disk syncs"
+        if 2 * round_trip_ms + 4 * sync_ms > election_ms {
+            return Some(format!(
+                "{short} its network with disk syncs of {sync_ms} ms"
+            ));
+        }
+        // "Heartbeats still get through during the transfer, as long as the network between the two members can carry at least
+        // 1,600 bytes per heartbeat interval."
+        (!self.carries_heartbeats())
+            .then(|| "the plan's bandwidth_kbit is too low for its heartbeat_ms".to_owned())
     }
 
     pub(super) fn carries_heartbeats(&self) -> bool {

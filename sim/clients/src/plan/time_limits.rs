@@ -82,6 +82,7 @@ impl Plan {
             .max((CONNECT_ROUND_TRIPS + COMMIT_ROUND_TRIPS) * trip_ms + extra_ms + backlog_ms);
         limits.max_staleness_ms = self.cluster.max_staleness_ms;
         limits.has_quota = self.cluster.quota_bytes.is_some();
+        limits.may_lack_leader = self.unsuitable_setting().is_some();
         limits.recovery_ms = self.recovery_ms();
         (limits.election_ms, limits.hash_ms) = (self.cluster.election_ms, HASH_MS);
         limits.usual_timeout_ms = *timeouts_ms

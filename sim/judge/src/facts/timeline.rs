@@ -30,6 +30,8 @@ pub(crate) struct Timeline<'h> {
     pub(crate) healed_us: Option<u64>,
     /// Each start of a Gatehouse member.
     pub(crate) starts: Vec<(HistoryEventNumberAndTime, u64)>,
+    /// The event and the member of each installation of a snapshot.
+    installations: Vec<(usize, u64)>,
     pub(crate) elections: Vec<LeaderElection>,
     /// The call and the log index of each decision that a Gatehouse member took from its own state.
     pub(crate) served: Vec<(u64, u64)>,
@@ -57,6 +59,7 @@ impl<'h> Timeline<'h> {
             clocks: MemberClocks::of(&history.events),
             healed_us: None,
             starts: Vec::new(),
+            installations: Vec::new(),
             elections: Vec::new(),
             served: Vec::new(),
             jwts: BTreeMap::new(),
@@ -69,6 +72,7 @@ impl<'h> Timeline<'h> {
                 E::Fault { ref what } => _ = it.faults.insert(at.event, FaultEvent::parse(what)),
                 E::Healed => _ = it.healed_us.get_or_insert(at.at_us),
                 E::Started { member, .. } => it.starts.push((at, member)),
+                E::Installed(ref to) => it.installations.push((at.event, to.member)),
                 E::Role {
                     member,
                     term,
@@ -92,6 +96,12 @@ impl<'h> Timeline<'h> {
         let mut calls = Vec::from_iter(self.calls.values());
         calls.sort_by_key(|call| call.sent);
         calls.into_iter().copied()
+    }
+
+    /// Whether the member of `call` installed a snapshot during the call.
+    pub(crate) fn has_snapshot_during(&self, call: &Call<'_>) -> bool {
+        let mut all = self.installations.iter();
+        all.any(|(event, member)| *member == call.member && (call.sent..call.ended).contains(event))
     }
 
     /// Returns the index of the event that forces a new cluster, and the survivor.

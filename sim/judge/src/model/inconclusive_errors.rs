@@ -46,3 +46,7 @@ pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
         || text == Refusal::TooManyTokens.text()
         || (TRANSIENT_CODES.contains(&code) && Refusal::from_message(text).is_none())
 }
+
+/// The error that ends a stream with a watch from before authentication was enabled.
+pub(crate) const AUTH_WAS_ENABLED: &str =
+    "etcdserver: authentication was enabled; log in and open the watch again";

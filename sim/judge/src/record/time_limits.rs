@@ -33,6 +33,9 @@ pub struct TimeLimits {
     /// Whether the members have a quota, and so may reject a write without an alarm.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_quota: bool,
+    /// Whether the network or the disks are too slow for the plan's timeouts, so that the cluster need not keep a leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lack_leader: bool,
 }
 
 /// The limits for a history that states none. They suit a local network.
@@ -52,6 +55,7 @@ impl Default for TimeLimits {
             usual_timeout_ms: 0,
             max_staleness_ms: None,
             has_quota: false,
+            may_lack_leader: false,
         }
     }
 }

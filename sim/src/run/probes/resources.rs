@@ -8,6 +8,7 @@ use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind};
 use madsim::runtime::Handle;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Raft messages for each call and follower. A login needs three round trips: a ReadIndex, the entry and its commit.
@@ -95,7 +96,9 @@ fn elapsed_and_waiting_ms(events: &[Event], heartbeat_ms: u64) -> (u64, u64) {
 pub(crate) async fn check_idle(context: &RunContext) -> Result<(), RunFinding> {
     context.recorder.close();
     let (cluster, start) = (&context.cluster, Instant::now());
-    let limit = LivenessCheckTimeouts::of(&context.plan).same_index;
+    // A task that the simulator has delayed ends only with its delay.
+    let delay = Duration::from_millis(context.plan.longest_delay_ms());
+    let limit = LivenessCheckTimeouts::of(&context.plan).same_index + delay;
     for member in 1..=cluster.size() {
         while (cluster.must_serve(member) || cluster.is_running_learner(member))
             && let Some(part) = first_busy_part(context, member)

@@ -6,18 +6,18 @@ use std::collections::BTreeMap;
 /// the form `FIRST/POSITION`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CallIds {
-    /// The calls of the renewals on kept streams. Renewals that are sent together have consecutive numbers instead.
-    renewals: BTreeMap<(u64, u64), u64>,
+    /// The calls on kept streams. Renewals that are sent together have consecutive numbers instead.
+    kept: BTreeMap<(u64, u64), u64>,
 }
 
 impl CallIds {
-    pub(super) fn add_renewal(&mut self, first: u64, position: u64, call: u64) {
-        self.renewals.insert((first, position), call);
+    pub(super) fn add_kept(&mut self, first: u64, position: u64, call: u64) {
+        self.kept.insert((first, position), call);
     }
 
     /// Whether `call` was sent on a stream that an earlier step had opened.
     pub(crate) fn is_on_kept_stream(&self, call: u64) -> bool {
-        self.renewals.values().any(|it| *it == call)
+        self.kept.values().any(|it| *it == call)
     }
 
     pub(super) fn number(&self, id: &str) -> Option<u64> {
@@ -27,7 +27,7 @@ impl CallIds {
     pub(super) fn v3_number(&self, id: &str) -> Option<u64> {
         let (first, position) = id.split_once('/').unwrap_or((id, "0"));
         let (first, position): (u64, u64) = (first.parse().ok()?, position.parse().ok()?);
-        let kept = self.renewals.get(&(first, position)).copied();
+        let kept = self.kept.get(&(first, position)).copied();
         kept.or(first.checked_add(position))
     }
 }

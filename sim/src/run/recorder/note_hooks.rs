@@ -210,12 +210,12 @@ impl HistoryRecorder {
         self.record().collector.notes.call_ids.number(id)
     }
 
-    pub(crate) fn note_renewal(&self, first: u64, position: u64, call: u64) {
+    pub(crate) fn note_kept_stream(&self, first: u64, position: u64, call: u64) {
         self.record()
             .collector
             .notes
             .call_ids
-            .add_renewal(first, position, call);
+            .add_kept(first, position, call);
     }
 
     /// Returns the member that has been chosen for `fault`. If there is none yet, `candidate` becomes that member.

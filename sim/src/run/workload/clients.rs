@@ -81,6 +81,7 @@ impl Workload for ClientWorkload {
         }
         let voters = cluster.voters();
         if self.is_serving {
+            self.delays.wait_for_calls().await;
             cluster.record_audit_logs(plan).await;
         }
         if self.is_serving && plan.has_checks_of_its_cluster() {

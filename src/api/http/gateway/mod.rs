@@ -39,9 +39,11 @@ struct JsonGatewayState {
 
 /// Builds the gateway's routes, which forward requests to the gRPC `services`.
 pub(super) fn routes(api: Arc<Api>, services: RequestRouter) -> Router {
-    Router::new()
-        .route("/v3/{*call}", any(handle_request))
-        .route("/v3beta/{*call}", any(handle_request))
+    let paths = paths::PREFIXES.map(|prefix| format!("{prefix}{{*call}}"));
+    (paths.iter())
+        .fold(Router::new(), |router, path| {
+            router.route(path, any(handle_request))
+        })
         .with_state(JsonGatewayState { api, services })
 }
 

@@ -76,9 +76,12 @@ pub(super) fn find(path: &str) -> Option<MethodDescriptor> {
     descriptors::method(service, name)
 }
 
+/// The beginnings of the gateway's URL paths.
+pub(super) const PREFIXES: [&str; 2] = ["/v3/", "/v3beta/"];
+
 /// Whether the RPC at `url_path`, such as `/v3/watch`, takes a stream of requests.
 pub(in crate::api::http) fn has_request_stream(url_path: &str) -> bool {
-    let path = (url_path.strip_prefix("/v3/")).or_else(|| url_path.strip_prefix("/v3beta/"));
+    let path = PREFIXES.iter().find_map(|it| url_path.strip_prefix(it));
     path.and_then(find)
         .is_some_and(|method| method.is_client_streaming())
 }

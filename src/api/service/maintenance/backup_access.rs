@@ -1,5 +1,5 @@
-//! Ends a running backup when its caller loses the role `gatehouse:backup`, stops reading, or reads so slowly that the
-//! store grows.
+//! Ends a running backup when its caller loses the role `gatehouse:backup` or its credential, stops reading, or reads so
+//! slowly that the store grows.
 //!
 //! A background task reads the backup and watches for these conditions. A check before each chunk would not be enough,
 //! because a client that has stopped reading asks for no further chunk.
@@ -8,6 +8,7 @@ use super::backup_chunks::BackupChunkStream;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
 use crate::audit::CallAuditRecorder;
+use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::node::{AuthChangeSubscription, Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
@@ -41,6 +42,7 @@ pub(super) struct RevocableBackup {
     pub(super) index: u64,
     /// From [`follow_denials`], called before the backup was taken.
     pub(super) denials: Arc<AuthChangeSubscription>,
+    pub(super) key_removal: JwtKeyRemovalSignal,
 }
 
 /// Starts to look for auth changes after which `caller` may not continue a backup.
@@ -144,21 +146,29 @@ async fn wait_for_denial(
     call_id: &str,
     audit: &CallAuditRecorder,
 ) -> ApiError {
+    let untrusted = async {
+        backup.key_removal.wait().await;
+        node.wait_for_view(|view| view.state.auth_enabled()).await
+    };
     let state = tokio::select! {
         biased;
-        Some(state) = backup.denials.after(backup.index), if !planted(Bug::RunningBackupC) => state,
+        Some(state) = backup.denials.after(backup.index), if !planted(Bug::RunningBackupC) => Some(state),
         // A revocation can also arrive in a snapshot.
-        view = node.wait_for_view(|view| check_running_backup(&view.state, &backup.caller).is_err()) => match view {
-            Some(view) => view.state.clone(),
-            None => return NodeError::Stopped.into(),
-        },
+        view = node.wait_for_view(|view| check_running_backup(&view.state, &backup.caller).is_err()) => {
+            view.map(|view| view.state.clone())
+        }
+        view = untrusted => view.map(|view| view.state.clone()),
+    };
+    let Some(state) = state else {
+        return NodeError::Stopped.into();
     };
     node.observer().observe(ObservedEvent::Served {
         call: call_id,
         index: state.meta().applied_index,
     });
     let error = check_running_backup(&state, &backup.caller).err();
-    let error = error.unwrap_or(ApplyError::PermissionDenied);
+    // If the state allows the backup, its key was removed.
+    let error = error.unwrap_or(ApplyError::InvalidAuthToken);
     audit.deny_stream(&error, &state);
     error.into()
 }

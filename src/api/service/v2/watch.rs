@@ -109,6 +109,7 @@ impl V2Watch {
                         return Some(event.clone());
                     }
                 }
+                None if planted(Bug::V2WatchEndsEarly) => return None,
                 None => self.next = v2.index() + 1,
             }
         }

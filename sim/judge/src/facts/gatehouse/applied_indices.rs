@@ -24,6 +24,12 @@ pub(crate) struct EntriesSkippedBySnapshot {
     pub(crate) to: u64,
 }
 
+impl EntriesSkippedBySnapshot {
+    pub(crate) fn covers(&self, member: u64, index: u64) -> bool {
+        self.member == member && self.from < index && index <= self.to
+    }
+}
+
 impl AppliedIndices {
     pub(crate) fn of(history: &History) -> AppliedIndices {
         let mut indices = AppliedIndices::default();

@@ -1,15 +1,15 @@
-//! Checks that a RangeStream or a backup gets no further chunk once its member has made a revocation visible (P13).
-//! `docs/auth.md`: such a call "ends when the member applies the change".
+//! Checks that a RangeStream or a backup gets no further chunk once its member has made a revocation visible, or has
+//! removed the key of its JWT (P13). `docs/auth.md`: such a call "ends when the member applies the change".
 //!
 //! A history shows the time of a chunk only if the plan holds the call before it.
 
+use super::stream_access::StreamAccess;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{GatehouseFacts, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::facts::timeline::events;
 use crate::finding::Subjects;
-use crate::model::WatcherIdentity;
 use crate::property::Property;
-use crate::record::{CallStage, HistoryEventKind, Op};
+use crate::record::{CallStage, HistoryEventKind};
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -21,10 +21,7 @@ pub(crate) struct ContinuedStreamChecker(BTreeMap<u64, ContinuedStream>);
 struct ContinuedStream {
     /// Number of the event after which the member read the last such chunk.
     event: usize,
-    /// The caller, once the replay has reached the state that answered the call. A backup of `root` has none.
-    caller: Option<WatcherIdentity>,
-    /// Log index from which no state that the member reached during the call permits it.
-    denied_since: Option<u64>,
+    access: StreamAccess,
 }
 
 impl ContinuedStreamChecker {
@@ -47,41 +44,46 @@ impl ContinuedStreamChecker {
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
     ) {
-        let (run, accounts) = (pass.evidence.run, pass.model.accounts());
         for (number, stream) in &mut self.0 {
-            let call = run.call(*number);
-            let runs_to_end = matches!(call.op, Op::Snapshot {})
-                && accounts.is_enabled()
-                && accounts.is_admin(run.user_of(call));
-            if indices.contains(&call.last_served_index) && !runs_to_end {
-                stream.caller = Some(pass.model.watcher(call.caller()));
-            }
-            if let Some(caller) = &stream.caller
-                && *indices.start() <= pass.evidence.applied_indices.max_during(call)
-            {
-                let is_denied = pass.model.check_watch(caller, call.op).is_err();
-                stream.denied_since =
-                    is_denied.then(|| stream.denied_since.unwrap_or(*indices.start()));
-            }
+            let call = pass.evidence.run.call(*number);
+            let lifetime = call.last_served_index..=pass.evidence.applied_indices.max_during(call);
+            (stream.access).visit_state(pass, &indices, call, lifetime, false);
         }
     }
 
     pub(crate) fn finish(&self, evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
         for (number, stream) in &self.0 {
-            let (call, applied) = (evidence.run.call(*number), &evidence.applied_indices);
-            if let Some(index) = stream.denied_since
-                && let Some(visible) =
-                    applied.first_published_beyond(call.member, index.saturating_sub(1))
-                && visible.event < stream.event
-            {
-                let sentence = format!(
-                    "{} got a further chunk after n{} had applied the loss of its access at index {index}",
-                    describe::call(call),
-                    call.member
-                );
-                let subjects = Subjects::at(&[], Some(index)).with_calls([*number]);
+            let call = evidence.run.call(*number);
+            if let Some(cause) = stream.missed_end(evidence, call) {
+                let (name, member) = (describe::call(call), call.member);
+                let sentence = format!("{name} got a further chunk after n{member} had {cause}");
+                let subjects = Subjects::at(&[], stream.access.denied_since).with_calls([*number]);
                 findings.violation(call.ended, Property::P13, &sentence, subjects);
             }
         }
+    }
+}
+
+impl ContinuedStream {
+    /// Describes what should have ended `call` before this chunk, if anything.
+    fn missed_end(&self, evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<String> {
+        let applied = &evidence.applied_indices;
+        if let Some(index) = self.access.denied_since
+            && let Some(visible) =
+                applied.first_published_beyond(call.member, index.saturating_sub(1))
+            && visible.event < self.event
+        {
+            return Some(format!("applied the loss of its access at index {index}"));
+        }
+        let key = evidence.jwt_keys.signer(call.token)?;
+        let load = (evidence
+            .jwt_keys
+            .during(call.member, self.event..=self.event))
+        .last()?;
+        let mut states = call.last_served_index..=applied.max_during(call);
+        let has_auth =
+            |index| (evidence.log.entry(index)).is_some_and(|it| it.applied.auth_enabled);
+        (self.access.caller.is_some() && !load.trusted.contains(&key) && states.all(has_auth))
+            .then(|| format!("removed key {key}, the key of its JWT"))
     }
 }

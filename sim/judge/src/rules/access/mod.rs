@@ -17,3 +17,4 @@ pub(crate) mod etcd_reads;
 pub(crate) mod max_staleness;
 pub(crate) mod running_backups;
 pub(crate) mod staleness;
+mod stream_access;

@@ -2,14 +2,16 @@
 //! soon as its member applies the revocation, a new password for the user, or the user's deletion. It does not fail
 //! when its token expires." This applies to callers who are not administrators.
 
+use super::stream_access::StreamAccess;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
-use crate::model::{Refusal, WatcherIdentity};
+use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::{Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
+use crate::rules::tokens::key_rotation;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -23,10 +25,7 @@ struct RunningBackup {
     start_index: u64,
     /// Log index at which the member ended the backup with an error.
     denial_index: Option<u64>,
-    /// The caller, once the replay has reached `start_index`. It stays `None` if the rules do not apply to the caller.
-    caller: Option<WatcherIdentity>,
-    /// Log index since which the backup may not continue.
-    denied_since: Option<u64>,
+    access: StreamAccess,
 }
 
 impl RunningBackupChecker {
@@ -45,8 +44,7 @@ impl RunningBackupChecker {
                 call,
                 start_index: *indices.get(1).or(indices.first())?,
                 denial_index: indices.get(2).copied(),
-                caller: None,
-                denied_since: None,
+                access: StreamAccess::default(),
             })
         });
         RunningBackupChecker(backups.collect())
@@ -59,38 +57,26 @@ impl RunningBackupChecker {
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
     ) {
-        let (run, accounts) = (pass.evidence.run, pass.model.accounts());
         for backup in &mut self.0 {
-            let call = run.call(backup.call);
-            if indices.contains(&backup.start_index)
-                && accounts.is_enabled()
-                && !accounts.is_admin(run.user_of(call))
-            {
-                backup.caller = Some(pass.model.watcher(call.caller()));
-            }
-            let last_index = backup.denial_index.unwrap_or_else(|| {
-                let applied = &pass.evidence.applied_indices;
-                applied.max_during(call)
-            });
-            if let Some(caller) = backup
-                .caller
-                .as_ref()
-                .filter(|_| *indices.start() <= last_index)
-            {
-                let is_denied = pass.model.check_watch(caller, call.op).is_err()
-                    || backup.must_have_ended(pass.evidence, call);
-                backup.denied_since =
-                    is_denied.then(|| backup.denied_since.unwrap_or(*indices.start()));
-            }
+            let call = pass.evidence.run.call(backup.call);
+            let last_index = (backup.denial_index)
+                .unwrap_or_else(|| pass.evidence.applied_indices.max_during(call));
+            let is_final = backup.must_have_ended(pass.evidence, call);
+            let lifetime = backup.start_index..=last_index;
+            (backup.access).visit_state(pass, &indices, call, lifetime, is_final);
         }
     }
 
     /// Reports the backups that ended too early or too late. Call this method after the raft log has been replayed.
     pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
-        for backup in self.0.iter().filter(|backup| backup.caller.is_some()) {
+        for backup in self
+            .0
+            .iter()
+            .filter(|backup| backup.access.caller.is_some())
+        {
             let call = pass.evidence.run.call(backup.call);
             let is_replayed = pass.evidence.applied_indices.max_during(call) < pass.stop_index;
-            if backup.denied_since.is_some() {
+            if backup.access.denied_since.is_some() {
                 findings
                     .coverage
                     .count(Rule::Backup, is_replayed && call.known_outcome().is_some());
@@ -99,7 +85,8 @@ impl RunningBackupChecker {
                 && let Some(problem) = backup.problem(pass.evidence, call, outcome, end.at_us)
             {
                 let sentence = format!("{} {problem}", describe::call(call));
-                let subjects = Subjects::at(&[], backup.denied_since).with_calls([call.number]);
+                let subjects =
+                    Subjects::at(&[], backup.access.denied_since).with_calls([call.number]);
                 let subjects = subjects.with_related(call.token.filter(|_| call.is_refused()));
                 findings.violation(end.event, Property::P16, &sentence, subjects);
             }
@@ -121,7 +108,7 @@ impl RunningBackup {
         };
         evidence.history.header.checks_backups_per_entry
             && self.denial_index.is_none()
-            && self.denied_since.is_some_and(is_applied)
+            && self.access.denied_since.is_some_and(is_applied)
     }
 
     /// Describes what is wrong with the `outcome` that `call` got at `end_us`, if anything.
@@ -132,10 +119,12 @@ impl RunningBackup {
         outcome: &Outcome,
         end_us: u64,
     ) -> Option<String> {
-        match (outcome, self.denied_since) {
+        match (outcome, self.access.denied_since) {
             (Outcome::Refused { message, .. }, None) => {
-                let (index, _) = self.denial_index.zip(Refusal::from_message(message))?;
-                Some(format!(
+                let (index, error) = self.denial_index.zip(Refusal::from_message(message))?;
+                let lost_key = error == Refusal::InvalidToken
+                    && key_rotation::may_be_untrusted(evidence, call);
+                (!lost_key).then(|| format!(
                     "was ended with \"{message}\" at index {index}, although its user still had the permission"
                 ))
             }

@@ -6,11 +6,13 @@ use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::timeline::{Timeline, events};
 use crate::finding::RunFinding;
 use crate::model::Refusal;
-use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES};
+use crate::model::inconclusive_errors::{
+    AUTH_WAS_ENABLED, NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES,
+};
 use crate::property::Property;
 use crate::record::calls::{Call, notes};
 use crate::record::operations::is_membership_change;
-use crate::record::{History, HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
+use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
 
@@ -21,9 +23,7 @@ const REQUEST_TIMEOUT_MS: u64 = 5_000;
 /// its time shows a timeout.
 const V2_AUTH_FAILURE: &str = "500 Internal Server Error: Internal Server Error";
 
-/// The error that ends a stream with a watch from before authentication was enabled.
-const AUTH_WAS_ENABLED: &str =
-    "etcdserver: authentication was enabled; log in and open the watch again";
+const NOT_CAPABLE: &str = "etcdserver: not capable";
 
 /// Returns the first violation. A history without time limits has none.
 pub(crate) fn check(
@@ -35,9 +35,12 @@ pub(crate) fn check(
     let (tokens, limits) = (history.header.tokens, history.header.limits?);
     let request_timeout_us = u128::from(request_timeout_ms(limits)) * 1_000;
     let mut checker = AnswerChecker {
-        history,
         limits,
         hashing: timeline.calls_in_order().filter(has_password).collect(),
+        changes: timeline
+            .calls_in_order()
+            .filter(is_admitted_change)
+            .collect(),
         deadlines,
         has_old_versions: !history.header.versions.is_empty(),
         has_alarms: events(history).any(|(_, what)| is_alarm(what)),
@@ -79,10 +82,10 @@ pub(crate) fn check(
 }
 
 struct AnswerChecker<'h> {
-    history: &'h History,
     deadlines: &'h Deadlines,
     limits: TimeLimits,
     hashing: Vec<Call<'h>>,
+    changes: Vec<Call<'h>>,
     has_old_versions: bool,
     has_alarms: bool,
     /// The shortest and the longest time that a member's request timeout can take.
@@ -103,14 +106,10 @@ impl<'h> AnswerChecker<'h> {
             self.deadlines.delivery(call.member),
         );
         let mut due_us = response.due(call.sent_us);
-        let mut hashing_us = 0;
-        if due_us < end_us && has_password(call) {
-            let others = self
-                .hashing
-                .iter()
-                .filter(|it| it.sent < call.ended && call.sent < it.ended);
-            hashing_us = (self.limits.hash_ms).saturating_mul(1_000 * others.count() as u64);
-            due_us = response.due_after(call.sent_us, hashing_us);
+        let mut waiting_us = 0;
+        if due_us < end_us {
+            waiting_us = self.waiting_ms(call).saturating_mul(1_000);
+            due_us = response.due_after(call.sent_us, waiting_us);
         }
         // `docs/design.md`: a call with an overdue token "waits for the token's expiry or for a report".
         if self.may_have_idle_token(call, call.sent_us) {
@@ -118,7 +117,7 @@ impl<'h> AnswerChecker<'h> {
             due_us = due_us.max(response.due_after(calm_from_us, self.deadlines.token_grace_us));
         }
         if !response.is_calm(call.sent_us, end_us.min(due_us)) {
-            due_us = due_us.max(self.due_after_disturbance(call, hashing_us));
+            due_us = due_us.max(self.due_after_disturbance(call, waiting_us));
         }
         let is_late = due_us < end_us && !may_wait(call);
         let Some((code, message)) = self.failure(call) else {
@@ -170,8 +169,39 @@ impl<'h> AnswerChecker<'h> {
         }
     }
 
+    /// Returns the time for which `call` can wait for something other than the network and the disks.
+    fn waiting_ms(&self, call: &Call<'h>) -> u64 {
+        let overlapping = |calls: &[Call<'h>]| {
+            let others = calls
+                .iter()
+                .filter(|it| it.sent < call.ended && call.sent < it.ended);
+            others.count() as u64
+        };
+        let mut waiting_ms = 0;
+        if has_password(call) {
+            waiting_ms += self
+                .limits
+                .hash_ms
+                .saturating_mul(overlapping(&self.hashing));
+        }
+        // Raft admits one change at a time.
+        if is_admitted_change(call) {
+            let others = overlapping(&self.changes).saturating_sub(1);
+            waiting_ms += self.limits.commit_ms.saturating_mul(others);
+        }
+        // A member cannot tell an unfinished upgrade from a new cluster that is about to raise its version. It gives up
+        // long before the request timeout.
+        if self.has_old_versions
+            && let Some(Outcome::Unknown { message, .. }) = call.outcome
+            && message.contains(NOT_CAPABLE)
+        {
+            waiting_ms += self.limits.election_ms;
+        }
+        waiting_ms
+    }
+
     /// Returns the deadline of a call that a disturbance may have affected.
-    fn due_after_disturbance(&self, call: &Call<'h>, hashing_us: u64) -> u64 {
+    fn due_after_disturbance(&self, call: &Call<'h>, waiting_us: u64) -> u64 {
         let response = self.deadlines.response(call.member);
         let (from_us, wait_us) = match self.applied_us.get(&call.number) {
             Some(applied_us) => (*applied_us, 0),
@@ -184,7 +214,7 @@ impl<'h> AnswerChecker<'h> {
         // The token can become overdue during the disturbance.
         let is_idle = self.may_have_idle_token(call, response.due(from_us));
         let grace_us = self.deadlines.token_grace_us * u64::from(is_idle);
-        response.due_after(from_us, wait_us.max(grace_us).saturating_add(hashing_us))
+        response.due_after(from_us, wait_us.max(grace_us).saturating_add(waiting_us))
     }
 
     fn may_have_idle_token(&self, call: &Call<'h>, at_us: u64) -> bool {
@@ -192,20 +222,6 @@ impl<'h> AnswerChecker<'h> {
             .token
             .map(|login| self.token_uses_us.get(&(login, call.member)).unwrap_or(&0));
         used_us.is_some_and(|it| at_us.saturating_sub(*it) > self.token_ttl_us)
-    }
-
-    /// Whether the twin of the watch `call` can have been created before its member enabled authentication. That ends the
-    /// stream before the call's own watch is confirmed.
-    fn has_anonymous_twin(&self, call: &Call<'h>) -> bool {
-        let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
-        call.op.as_watch().is_some_and(|it| it.options.twin)
-            && events.any(|event| match &event.what {
-                HistoryEventKind::Applied(it) => {
-                    it.member == call.member && it.kind == "auth-enable"
-                }
-                HistoryEventKind::Installed(it) => it.member == call.member,
-                _ => false,
-            })
     }
 
     /// Returns the code and the message of an error that no other rule checks against the state.
@@ -222,10 +238,9 @@ impl<'h> AnswerChecker<'h> {
             (notes::V2_DELETION | notes::V2_NO_VALUE | notes::NO_LEADER_OBSERVED, _) => {
                 may_wait(call)
             }
-            (AUTH_WAS_ENABLED, _) => self.has_anonymous_twin(call),
-            (notes::EARLIER_RENEWAL_FAILED, _) => true,
+            (AUTH_WAS_ENABLED | notes::EARLIER_RENEWAL_FAILED, _) => true,
             ("etcdserver: unhealthy cluster", _) => is_about_members,
-            (text, _) if text.contains("etcdserver: not capable") => self.has_old_versions,
+            (text, _) if text.contains(NOT_CAPABLE) => self.has_old_versions,
             (_, Some(Refusal::NoSpace)) => {
                 (self.has_alarms || self.limits.has_quota) && !call.op.is_get()
             }
@@ -264,6 +279,13 @@ fn last_proposals_applied_us(timeline: &Timeline<'_>) -> BTreeMap<u64, u64> {
 
 fn is_alarm(event: &HistoryEventKind) -> bool {
     matches!(event, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm"))
+}
+
+/// Whether `call` is a membership change that may have gone to the leader.
+fn is_admitted_change(call: &Call<'_>) -> bool {
+    let is_denied =
+        matches!(call.outcome, Some(Outcome::Refused { code, .. }) if code == "PermissionDenied");
+    is_membership_change(call.op) && !is_denied
 }
 
 fn has_password(call: &Call<'_>) -> bool {

@@ -12,7 +12,7 @@ use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, descri
 use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
 use crate::property::Property;
-use crate::record::{HistoryEventKind, Op, Outcome, ReturnedKeyValue, place_key};
+use crate::record::{Op, Outcome, ReturnedKeyValue, place_key};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
@@ -242,13 +242,8 @@ pub(super) fn is_unknown_to_member(evidence: &GatehouseFacts<'_>, call: &ClientC
         return false;
     };
     let is_skipped = |entry: &AgreedLogEntry<'_>| {
-        let reached = |member, index| member == call.member && index >= entry.applied.index;
-        let mut later = evidence.history.events.iter().skip(call.sent);
-        later.find_map(|event| match &event.what {
-            HistoryEventKind::Installed(to) if reached(to.member, to.index) => Some(true),
-            HistoryEventKind::Applied(to) if reached(to.member, to.index) => Some(false),
-            _ => None,
-        }) == Some(true)
+        let mut skips = evidence.applied_indices.skips.iter();
+        skips.any(|skip| skip.covers(call.member, entry.applied.index) && skip.event >= call.sent)
     };
     message == "etcdserver: request timed out"
         || evidence.first_step_entry(call).is_some_and(is_skipped)

@@ -11,7 +11,7 @@ use crate::report::findings::CheckFindings;
 use std::collections::BTreeSet;
 
 /// Maximum time, in microseconds, that a member may take to catch up with the other members after the simulator has
-/// healed all faults. Every member must serve requests again within this time (see `sim/src/run/probes/liveness.rs`).
+/// healed all faults, unless the plan's network or disks need longer.
 const CATCH_UP_LIMIT_US: u64 = 7_000_000;
 
 /// Reports a violation for each member that is stalled at the end of the history. A member is stalled if it is running
@@ -21,9 +21,9 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
     let (Some(healed_us), end) = (timeline.healed_us, timeline.end()) else {
         return;
     };
-    if end.at_us.saturating_sub(healed_us) < CATCH_UP_LIMIT_US {
-        return;
-    }
+    let planned_ms = (timeline.history.header.limits)
+        .map_or(0, |it| it.recovery_ms.saturating_add(it.commit_ms));
+    let limit_us = CATCH_UP_LIMIT_US.max(planned_ms.saturating_mul(1_000));
     let removed = removed(evidence.run, &evidence.log);
     for member in running_members(timeline).difference(&removed) {
         let Some((last, index)) = applied_indices.last(*member) else {
@@ -33,7 +33,7 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
             continue;
         };
         let since_us = last.at_us.max(beyond.at_us).max(healed_us);
-        if end.at_us.saturating_sub(since_us) < CATCH_UP_LIMIT_US {
+        if end.at_us.saturating_sub(since_us) < limit_us {
             continue;
         }
         let sentence = format!(

@@ -4,7 +4,7 @@ use super::request::V2Request;
 use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::timeline::Timeline;
 use crate::record::calls::{Call, notes::V2_NO_VALUE};
-use crate::record::{HistoryEventKind, Op, Outcome, V2Ask};
+use crate::record::{Op, Outcome, V2Ask};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -64,21 +64,20 @@ pub(super) fn is_unsent(outcome: &Outcome) -> bool {
 /// Returns the watches that an undisturbed member of a simulated Gatehouse has ended without a value. That is its denial,
 /// because it has sent the response's status already.
 pub(super) fn denied_watches(timeline: &Timeline<'_>, deadlines: &Deadlines) -> BTreeSet<u64> {
-    let history = timeline.history;
     let is_ended = |call: &&Call<'_>| match call.outcome {
         Some(Outcome::Unknown { message, .. }) => message == V2_NO_VALUE,
         _ => false,
     };
-    if history.header.limits.is_none() {
+    if timeline.history.header.limits.is_none() {
         return BTreeSet::new();
     }
     let is_undisturbed = |watch: &&Call<'_>| {
-        let mut events = history.events.iter().take(watch.ended).skip(watch.sent);
         (deadlines.delivery(watch.member)).is_calm(watch.sent_us, watch.ended_us)
-            && !timeline.calls.values().any(|call| may_void_password(call, watch))
-            && !events.any(
-                |it| matches!(&it.what, HistoryEventKind::Installed(to) if to.member == watch.member),
-            )
+            && !timeline
+                .calls
+                .values()
+                .any(|call| may_void_password(call, watch))
+            && !timeline.has_snapshot_during(watch)
     };
     let denied = timeline
         .calls

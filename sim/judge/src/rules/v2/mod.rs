@@ -156,6 +156,10 @@ fn read(history: &History, denied: &BTreeSet<u64>, with_context: bool) -> Calls<
                     continue;
                 };
                 calls.at(*call);
+                if lacks_v2_api(history, outcome) {
+                    calls.withdraw(pending_call.pending);
+                    continue;
+                }
                 let answer =
                     answer(outcome).or(denied.contains(call).then_some(V2Response::Denied));
                 if answer == Some(V2Response::Done) && pending_call.is_auth_change {
@@ -185,6 +189,12 @@ fn read(history: &History, denied: &BTreeSet<u64>, with_context: bool) -> Calls<
         }
     }
     calls
+}
+
+/// Whether `outcome` can be from a member of the oldest version, which knows no path of the v2 API.
+fn lacks_v2_api(history: &History, outcome: &Outcome) -> bool {
+    history.header.versions.iter().any(|it| it == "0.1")
+        && matches!(outcome, Outcome::Refused { message, .. } if message.trim_end() == "404 Not Found:")
 }
 
 fn is_v2_call(op: &Op) -> bool {

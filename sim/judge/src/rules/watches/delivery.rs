@@ -11,9 +11,10 @@ use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
+use crate::model::inconclusive_errors::AUTH_WAS_ENABLED;
 use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;
-use crate::record::{ReceivedWatchEvent, WatchCallResult, WatchResponse, words};
+use crate::record::{Op, Outcome, ReceivedWatchEvent, WatchCallResult, WatchResponse, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::tokens::{jwt_expiry, key_rotation};
@@ -25,6 +26,8 @@ use std::ops::RangeInclusive;
 /// read the watched keys.
 struct OpenWatch {
     call: u64,
+    /// A twin is created in a state of its own, so its caller can differ from that of the call's own watch.
+    is_twin: bool,
     watcher: WatcherIdentity,
     /// Number of auth changes that the reference model had applied when the checker last verified this watch's
     /// permission. The permission needs another check only after this number has changed.
@@ -49,8 +52,8 @@ struct WatchPermissionLoss {
 /// Checks the watch calls of a history. While the raft log is replayed, it tracks the permission of each watch. After
 /// the replay, it checks what each watch received.
 pub(crate) struct WatchChecker {
-    /// Call numbers of the watches. The map's key is the log index of the state in which the member created the watch.
-    by_start_index: BTreeMap<u64, Vec<u64>>,
+    /// The call number of each watch, and whether it is a twin, by the log index of the state in which it was created.
+    by_start_index: BTreeMap<u64, Vec<(u64, bool)>>,
     open: Vec<OpenWatch>,
     /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
     /// kept.
@@ -62,10 +65,18 @@ pub(crate) struct WatchChecker {
 impl WatchChecker {
     /// Creates the checker, and collects the watches in the history that a member created successfully.
     pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> WatchChecker {
-        let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+        let mut opening: BTreeMap<u64, Vec<(u64, bool)>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
             if let (Some(_), Some(served)) = (watched(call), call.served) {
-                opening.entry(served.index).or_default().push(call.number);
+                opening
+                    .entry(served.index)
+                    .or_default()
+                    .push((call.number, false));
+            }
+        }
+        for &(call, index) in &evidence.timeline.served {
+            if (evidence.run.calls.get(&call)).is_some_and(|it| has_twin(it.op)) {
+                opening.entry(index).or_default().push((call, true));
             }
         }
         WatchChecker {
@@ -105,28 +116,27 @@ impl WatchChecker {
                 watch.recheck(pass, index);
             }
         }
-        for number in self
+        for &(number, is_twin) in self
             .by_start_index
             .range(indices)
             .flat_map(|(_, calls)| calls)
         {
-            let call = pass.evidence.run.call(*number);
+            let call = pass.evidence.run.call(number);
             // An expired token, or one of an unknown key, is ignored while auth is disabled. If that may be the case,
             // the watch's final error shows whether it was.
             let may_be_ignored = !pass.model.accounts().is_enabled()
                 && (jwt_expiry::may_be_expired(pass.evidence, call)
                     || key_rotation::may_be_untrusted(pass.evidence, call));
-            let ended =
-                watched(call).and_then(|watched| Refusal::from_message(watched.ended.as_ref()?));
             let was_ignored = may_be_ignored
-                && (ended == Some(Refusal::UserEmpty)
+                && (cause_of_end(call) == Some(Refusal::UserEmpty)
                     || jwt_expiry::is_expired(pass.evidence, call));
             let watcher = match was_ignored {
                 true => WatcherIdentity::Anonymous,
                 false => pass.model.watcher(call.caller()),
             };
             self.open.push(OpenWatch {
-                call: *number,
+                call: number,
+                is_twin,
                 watcher,
                 generation,
                 lost: None,
@@ -140,12 +150,14 @@ impl WatchChecker {
         let is_complete = pass.stop_index > pass.evidence.log.end;
         let streams = &pass.evidence.timeline.watch_streams;
         let states = Vec::from_iter(&self.states);
-        for watch in &self.open {
+        self.check_early_ends(pass, findings);
+        for watch in self.open.iter().filter(|it| !it.is_twin) {
             findings.coverage.count(Rule::WatchEvents, true);
             let call = pass.evidence.run.call(watch.call);
             let found = watched(call).and_then(|watched| {
-                let is_too_late = self.is_behind_compaction(pass, call, watched);
-                let end = watch.check_end(pass, call, watched, is_too_late);
+                let has_other_cause = self.is_behind_compaction(pass, call, watched)
+                    || self.is_ended_by_twin(pass, call);
+                let end = watch.check_end(pass, call, watched, has_other_cause);
                 let changes = || check_changes(pass, call, watched, is_complete);
                 let missed = || {
                     self.check_missed(pass, watch, watched, findings)
@@ -196,6 +208,37 @@ impl WatchChecker {
 }
 
 impl WatchChecker {
+    /// Whether a twin gave the member cause to end the stream of `call` as it did. `docs/auth.md`: "If a new login may cure
+    /// the cause, the whole stream fails".
+    fn is_ended_by_twin(&self, pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
+        let reached = pass.evidence.applied_indices.max_during(call);
+        let twins = self
+            .open
+            .iter()
+            .filter(|it| it.is_twin && it.call == call.number);
+        twins.filter_map(|twin| twin.lost).any(|lost| {
+            matches!(lost.refusal, Refusal::UserEmpty | Refusal::InvalidToken)
+                && lost.index <= reached
+                && cause_of_end(call) == Some(lost.refusal)
+        })
+    }
+
+    /// Checks the streams that ended for want of a login before the call's own watch was confirmed.
+    fn check_early_ends(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+        for call in pass.evidence.run.calls.values() {
+            if let Some((end, Outcome::Unknown { message, .. })) = call.returned()
+                && message == AUTH_WAS_ENABLED
+                && pass.evidence.applied_indices.max_during(call) < pass.stop_index
+                && !self.is_ended_by_twin(pass, call)
+            {
+                let name = describe::call(call);
+                let sentence =
+                    format!("{name} failed with `{message}`, but had no anonymous watch");
+                findings.violation(end.event, Property::P13, &sentence, vec![call.number]);
+            }
+        }
+    }
+
     /// Whether the member rightly cancelled the watch with a "compacted" error. The error is right if the next revision
     /// to deliver had been compacted. This can happen to a slow watch, or to one that starts at a past revision.
     fn is_behind_compaction(
@@ -388,10 +431,8 @@ impl OpenWatch {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned().map_or(usize::MAX, |(end, _)| end.event);
         let during = call.sent..end;
-        let skip = pass.evidence.applied_indices.skips.iter().find(|skip| {
-            let is_over = skip.from < index && index <= skip.to;
-            is_over && skip.member == call.member && during.contains(&skip.event)
-        });
+        let mut skips = pass.evidence.applied_indices.skips.iter();
+        let skip = skips.find(|it| it.covers(call.member, index) && during.contains(&it.event));
         self.generation = pass.model.accounts().generation();
         let Err(refusal) = pass.model.check_watch(&self.watcher, call.op) else {
             return;
@@ -415,14 +456,13 @@ impl OpenWatch {
     /// Checks how the watch ended. Returns a violation if the watch received events after it had lost its permission,
     /// or if it was cancelled for a wrong reason.
     ///
-    /// `too_late` is true if the member correctly cancelled the watch because the next revision to deliver had been
-    /// compacted.
+    /// `has_other_cause` is true if a compaction or a twin explains the end.
     fn check_end(
         &self,
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
         watched: &WatchCallResult,
-        too_late: bool,
+        has_other_cause: bool,
     ) -> Option<WatchViolation> {
         // The applied index at the end of the call may be lower, after a restart.
         let reached = pass.evidence.applied_indices.max_during(call);
@@ -440,7 +480,9 @@ impl OpenWatch {
             }
         }
         let ended = watched.ended.as_ref()?;
-        if too_late || lost.is_some_and(|lost| Refusal::from_message(ended) == Some(lost.refusal)) {
+        if has_other_cause
+            || lost.is_some_and(|lost| Refusal::from_message(ended) == Some(lost.refusal))
+        {
             return None;
         }
         let (reason, by) = lost.map_or_else(
@@ -532,4 +574,18 @@ fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
 /// outcome is unknown.
 fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c WatchCallResult> {
     call.reply()?.watched.as_deref()
+}
+
+fn has_twin(op: &Op) -> bool {
+    (op.as_watch()).is_some_and(|it| it.options.twin || it.options.twin_behind)
+}
+
+/// Returns the reason with which the member ended the watch `call`, or its stream.
+fn cause_of_end(call: &ClientCall<'_>) -> Option<Refusal> {
+    match call.returned()? {
+        (_, Outcome::Unknown { message, .. }) if message == AUTH_WAS_ENABLED => {
+            Some(Refusal::UserEmpty)
+        }
+        _ => Refusal::from_message(watched(call)?.ended.as_ref()?),
+    }
 }

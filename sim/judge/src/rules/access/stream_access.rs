@@ -1,0 +1,43 @@
+//! Follows the access of a call that responds in chunks, while the raft log is replayed.
+
+use crate::facts::gatehouse::ClientCall;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::model::WatcherIdentity;
+use crate::record::Op;
+use std::ops::RangeInclusive;
+
+#[derive(Default)]
+pub(super) struct StreamAccess {
+    /// The caller, once the replay has reached the state that started the stream. A backup of `root` has none, because it
+    /// runs to its end.
+    pub(super) caller: Option<WatcherIdentity>,
+    /// Log index from which the stream may not continue.
+    pub(super) denied_since: Option<u64>,
+}
+
+impl StreamAccess {
+    /// Visits the state in `pass.model`, which the log indices `indices` have. `lifetime` are the indices that the member
+    /// had while `call` was streaming. Unless `is_final`, a grant undoes an earlier denial.
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &RaftLogReplayState<'_>,
+        indices: &RangeInclusive<u64>,
+        call: &ClientCall<'_>,
+        lifetime: RangeInclusive<u64>,
+        is_final: bool,
+    ) {
+        let accounts = pass.model.accounts();
+        let runs_to_end = matches!(call.op, Op::Snapshot {})
+            && accounts.is_enabled()
+            && accounts.is_admin(pass.evidence.run.user_of(call));
+        if indices.contains(lifetime.start()) && !runs_to_end {
+            self.caller = Some(pass.model.watcher(call.caller()));
+        }
+        if let Some(caller) = &self.caller
+            && indices.start() <= lifetime.end()
+        {
+            let is_denied = is_final || pass.model.check_watch(caller, call.op).is_err();
+            self.denied_since = is_denied.then(|| self.denied_since.unwrap_or(*indices.start()));
+        }
+    }
+}
