@@ -56,8 +56,8 @@ struct InjectedDelayStats {
     /// Time at which the last injected stall ends, or `None` if there has been no stall. A stall is a long delay that
     /// blocks a whole member instead of a single request.
     stalled_until: Option<Instant>,
-    /// Time at which the last delay of any kind ends.
-    delayed_until: Option<Instant>,
+    /// Time at which the last preemption ends. Unlike other delays, it outlasts the timeout of its call.
+    preempted_until: Option<Instant>,
 }
 
 impl InjectedDelayTracker {
@@ -111,8 +111,10 @@ impl InjectedDelayTracker {
             let delay = Duration::from_millis(if hold { ms } else { 0 });
             if !delay.is_zero() {
                 recorder.note_delay(subject, delay, false);
+            }
+            if window == Window::SharedRead {
                 let mut stats = counter.stats();
-                stats.delayed_until = stats.delayed_until.max(Some(Instant::now() + delay));
+                stats.preempted_until = stats.preempted_until.max(Some(Instant::now() + delay));
             }
             // The liveness check need not wait for a single request.
             let is_stall = window.stalls_member();
@@ -155,10 +157,10 @@ impl InjectedDelayTracker {
         }
     }
 
-    /// Waits until no call is delayed any more, so that each can write its audit record and end.
+    /// Waits until no call is preempted any more, so that each can write its audit record and end.
     pub(crate) async fn wait_for_calls(&self) {
-        let delayed_until = self.stats().delayed_until;
-        if let Some(end) = delayed_until.filter(|end| *end > Instant::now()) {
+        let preempted_until = self.stats().preempted_until;
+        if let Some(end) = preempted_until.filter(|end| *end > Instant::now()) {
             sleep_until(end).await;
         }
     }

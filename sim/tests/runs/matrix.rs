@@ -101,6 +101,14 @@ fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> 
     )?;
     let has_ended_early = !matches!(call.outcome?, Outcome::Refused { .. });
     if has_ended_early && run.notes.cell_answer == Some(CellAnswer::Denied) {
+        // A client has one call at a time.
+        for later in &mut events[position..] {
+            if let HistoryEventKind::Invoke { client, .. } = &mut later.what
+                && client == call.client
+            {
+                *client = "later".into();
+            }
+        }
         let (mut event, last) = (events.remove(position), events.last()?);
         (event.at_us, position) = (last.at_us + STREAM_US, events.len());
         events.push(event);

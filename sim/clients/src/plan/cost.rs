@@ -2,7 +2,7 @@
 //! healthy cluster. A healthy cluster may be slow, but has no faults and is configured as "Slow networks and disks" in
 //! `docs/running.md` recommends.
 
-use super::{FaultKind, Plan, PlanStep};
+use super::{DelayWindow, FaultKind, Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Overhead of one log entry and its raft messages, in bytes, not counting the entry's keys and values. The estimate
@@ -182,13 +182,16 @@ impl Plan {
             && self.longest_call_ms() <= self.request_timeout_ms()
     }
 
-    /// Returns the longest time for which the windows, or the faults of single messages, can delay a task.
+    /// Returns the longest time for which a preemption, or the faults of single messages, can delay a task.
     pub fn longest_delay_ms(&self) -> u64 {
         let messages = self.faults.iter().map(|fault| match &fault.kind {
             FaultKind::Messages { fates } => fates.ms.high,
             _ => 0,
         });
-        (self.windows.iter().map(|it| it.ms.high)).fold(messages.sum(), u64::max)
+        let preemptions = (self.windows.iter()).filter(|it| it.name == DelayWindow::PREEMPTION);
+        preemptions
+            .map(|it| it.ms.high)
+            .fold(messages.sum(), u64::max)
     }
 
     /// Describes the setting with which no cluster need keep a leader, if the plan has one.

@@ -145,6 +145,8 @@ impl RunningBackup {
                     )
                 })
             }
+            (Outcome::Ok(_), None) => (self.denial_index)
+                .map(|index| format!("completed, although its member ended it at index {index}")),
             _ => None,
         }
     }
