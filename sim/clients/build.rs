@@ -4,6 +4,9 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+/// The folders of `scenarios/` whose plans are found by name, but are not scenarios. Every other folder is a topic.
+const OTHER_FOLDERS: [&str; 2] = ["found", "etcd"];
+
 /// Generates the lists of scenario files that `src/plan/scenarios.rs` embeds in the program. In a development build
 /// from a source checkout, the lists are empty. The program then reads the files at run time, so a new or edited
 /// scenario runs without a rebuild.
@@ -13,12 +16,18 @@ fn main() -> io::Result<()> {
     let set = |variable: &str| env::var_os(variable).is_some();
     let is_optimised = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let mut lists = String::new();
-    for (name, directory) in [
-        ("BUILT_IN", directory.clone()),
-        ("BUILT_IN_FOUND", directory.join("found")),
-        ("BUILT_IN_ETCD", directory.join("etcd")),
-    ] {
+    let count = OTHER_FOLDERS.len();
+    let mut lists = format!("const OTHER_FOLDERS: [&str; {count}] = {OTHER_FOLDERS:?};\n");
+    let others = OTHER_FOLDERS.map(|it| {
+        (
+            format!("BUILT_IN_{}", it.to_uppercase()),
+            directory.join(it),
+        )
+    });
+    for (name, directory) in [("BUILT_IN".to_owned(), directory)]
+        .into_iter()
+        .chain(others)
+    {
         let mut files = Vec::new();
         if is_optimised || !set("GATEHOUSE_CHECKOUT") {
             println!("cargo::rerun-if-changed={}", directory.display());
@@ -45,7 +54,7 @@ fn plan_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let path = entry?.path();
         if !path.is_dir() {
             files.push(path);
-        } else if !path.ends_with("found") && !path.ends_with("etcd") {
+        } else if !OTHER_FOLDERS.iter().any(|it| path.ends_with(it)) {
             for entry in fs::read_dir(path)? {
                 files.push(entry?.path());
             }

@@ -17,6 +17,13 @@ pub struct Change {
     pub(super) steps: &'static str,
 }
 
+impl Change {
+    /// Whether it changes the caller's roles or their permissions.
+    pub(super) fn is_about_roles(&self) -> bool {
+        self.name.starts_with("role-") || self.name.starts_with("permission-")
+    }
+}
+
 const fn loss(
     name: &'static str,
     credentials: &'static [Credential],

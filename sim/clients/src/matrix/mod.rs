@@ -156,8 +156,6 @@ impl Cell {
         );
         let has_chunks = phase == Phase::Open && matches!(call.kind, Kind::Chunks(_));
         let is_v2 = call.is_v2();
-        let is_about_roles =
-            ["role-revoked", "role-deleted", "role-granted"].contains(&change.name);
         let ends_in_time = change.name == "key-removed"
             || change.wait_ms > 0 && credential == Credential::ProviderToken;
         #[rustfmt::skip]
@@ -168,7 +166,7 @@ impl Cell {
             (call.kind == Kind::Reuse && phase != Phase::Open, "only an open stream has a second watch"),
             (call.kind == Kind::Reuse && ends_in_time, "the member ends the stream before the second watch"),
             (has_chunks && change.name == "token-expired", "an expiry does not end a response in chunks"),
-            (is_about_roles && matches!(needs, Open | Known), "the call needs no role"),
+            (change.is_about_roles() && matches!(needs, Open | Known), "the call needs no role"),
             (change.name == "role-deleted" && needs == Admin, "the role root cannot be deleted"),
             (call.kind == Kind::Login && (change.name == "auth-enabled" || change.wait_ms > 0), "a login needs auth, and no token"),
             (phase == Phase::Open && !is_lasting, "the call does not stay open"),

@@ -20,8 +20,7 @@ fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
     covered.extend(is_telling.then_some([call, state, ""]));
     // A change of a role passes more checks than one of a token, and a caller from before auth was enabled passes none.
     let needs_role = !matches!(cell.call.requirement(), Open | Known) && call != "user-get";
-    let is_about_roles = change.starts_with("role-") || change.starts_with("permission-");
-    let is_deepest = is_about_roles || !needs_role && change != "auth-enabled";
+    let is_deepest = cell.change.is_about_roles() || !needs_role && change != "auth-enabled";
     let is_stale = cell.staleness == Staleness::Unbounded
         && matches!(cell.state, State::Lagging | State::CutOff | State::Deposed);
     if is_new && is_stale && is_deepest {

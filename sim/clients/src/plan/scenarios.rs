@@ -9,12 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 // Defines `BUILT_IN`, `BUILT_IN_FOUND` and `BUILT_IN_ETCD`: the name and text of each scenario, of each plan that found a
-// real bug, and of each plan for a bug of etcd. See the build script.
+// real bug, and of each plan for a bug of etcd. It also defines `OTHER_FOLDERS`. See the build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
-
-/// The folders of `scenarios/` whose plans are found by name, but are not scenarios. Every other folder is a topic. The
-/// build script has the same list.
-const OTHER_FOLDERS: [&str; 2] = ["found", "etcd"];
 
 /// A scenario (a stored test plan), with the file that it came from.
 #[derive(Clone, Debug)]
