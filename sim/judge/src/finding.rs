@@ -39,6 +39,19 @@ pub struct Subjects {
     pub revision: Option<i64>,
     /// Virtual time of the failure, in microseconds, if it is known.
     pub at_us: Option<u64>,
+    /// The step at which a sequence failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<SequenceStep>,
+}
+
+/// A step of a sequence, which is not in the history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SequenceStep {
+    /// Position in the sequence, from 1.
+    pub number: usize,
+    /// File and line of the simulator that begin steps of this kind.
+    pub source: String,
 }
 
 impl Subjects {

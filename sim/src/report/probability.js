@@ -1,7 +1,7 @@
 // Draws the probability of the failure over time, which the `why` command has estimated from branches of the run.
 function drawProbability() {
-  id("inevitable").hidden = !d.why;
-  if (!d.why) return;
+  id("inevitable").hidden = !d.why?.samples.length;
+  if (!d.why?.samples.length) return;
   const { samples, decisive, decisive_delay, is_inevitable_from_start } = d.why;
   const counts = ({ branches, failed_without, failed_with }) => `${failed_without} of ${branches} branches fail without it, and ${failed_with} with it.`;
   const lines = (decisive_delay ? [decisive_delay] : []).map(delay => `At ${s(delay.at_us)}, ${delay.sentence}: ${counts(delay.comparison)}`);

@@ -3,7 +3,7 @@
 use super::recorder::RunDiagnostics;
 use gatehouse_clients::plan::ExpectedOutcome;
 use gatehouse_judge::RevokedAccessStats;
-use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::finding::{RunFinding, SequenceStep};
 use gatehouse_judge::live::Report;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
@@ -59,6 +59,11 @@ impl FinishedRun {
         let mut finding = RunFinding::from(self.verdict.clone());
         finding.subjects.clone_from(&self.notes.subjects);
         finding
+    }
+
+    /// Returns the step at which one of the plan's sequences failed.
+    pub fn failed_step(&self) -> Option<&SequenceStep> {
+        self.notes.subjects.as_ref()?.step.as_ref()
     }
 
     /// Returns the checker's report, if this is a failed run on etcd.

@@ -10,7 +10,7 @@ use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with};
 use gatehouse::state::PasswordHash;
-use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::finding::{RunFinding, SequenceStep};
 use gatehouse_judge::property::Property;
 use gatehouse_madsim::{CLIENT_PORT, Machine, settings};
 use madsim::net::NetSim;
@@ -128,6 +128,7 @@ pub(super) struct SequenceCluster {
     name: String,
     /// Descriptions of the steps so far.
     steps: Vec<String>,
+    last_step: SequenceStep,
     problem: Shared<Option<String>>,
 }
 
@@ -195,10 +196,14 @@ impl SequenceCluster {
     }
 
     /// Begins the next step. `replay --verbose` prints its description.
+    #[track_caller]
     pub(super) fn step(&mut self, description: impl Display) {
         let (number, description) = (self.steps.len() + 1, description.to_string());
         tracing::info!("step {number} of {}: {description}", self.name);
         self.steps.push(description.chars().take(300).collect());
+        let caller = std::panic::Location::caller();
+        self.last_step.number = number;
+        self.last_step.source = format!("{}:{}", caller.file(), caller.line());
     }
 
     /// Waits until each running member has been without work once.
@@ -233,12 +238,14 @@ impl SequenceCluster {
         }
         let (name, number) = (&self.name, self.steps.len());
         let step = self.steps.last().map_or("", String::as_str);
+        let failed_step = checked.is_err().then(|| self.last_step.clone());
         let sentence = match (checked, self.problem.lock().take()) {
             (Err(error), _) => format!("at step {number} of {name} ({step}), {error}"),
             (Ok(()), Some(problem)) => format!("in {name}, {problem}"),
             (Ok(()), None) => return Ok(()),
         };
         let mut finding = RunFinding::violation(Property::P34, sentence);
+        finding.subjects.get_or_insert_default().step = failed_step;
         let shown = (1..)
             .zip(&self.steps)
             .skip(number.saturating_sub(STEPS_SHOWN));

@@ -36,6 +36,7 @@ pub(super) async fn run(
     fail_last_sync(member, values.to_vec(), rng).await
 }
 
+#[track_caller]
 fn begin<'a>(
     cluster: &'a mut SequenceCluster,
     intact: &SimDisk,

@@ -10,6 +10,9 @@
 //! Shrinking removes every `expect`, so that the plan passes once the bug is fixed. If only an `expect` shows the
 //! failure, it keeps all steps up to that one instead. If the plan also fails with the next five seeds, each smaller
 //! plan must do so too. Otherwise the result may need another seed, which it stores.
+//!
+//! The steps of a sequence follow from the seed, so the minimiser looks for a seed with which the same kind of step fails
+//! earlier.
 
 mod premises;
 mod signature;
@@ -17,8 +20,8 @@ mod signature;
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_clients::reduce::{removal, simplification};
-use gatehouse_judge::verdict::VerdictKind;
-use signature::FailureSignature;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+pub(crate) use signature::FailureSignature;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,6 +35,9 @@ const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 /// Number of further seeds with which a plan must fail to count as reliable. A regression test that fails with few seeds
 /// would soon stop showing its bug.
 const CONFIRMING_SEEDS: u64 = 5;
+
+/// Number of further seeds with which a failing sequence is run.
+const SEQUENCE_SEEDS: usize = 100;
 
 /// Default time limit for minimising a plan. Most plans need less.
 pub const LONGEST: Duration = Duration::from_secs(60);
@@ -52,9 +58,14 @@ pub struct MinimisedPlan {
 /// It is false for a run that failed only because it exercised too few situations (insufficient coverage). A smaller
 /// plan would exercise even fewer.
 pub fn can_shrink(run: &FinishedRun) -> bool {
-    match run.verdict.kind {
+    is_failure(&run.verdict)
+}
+
+/// Like [`can_shrink`], if only the verdict is known.
+pub fn is_failure(verdict: &Verdict) -> bool {
+    match verdict.kind {
         VerdictKind::Violation | VerdictKind::Stuck => true,
-        VerdictKind::Undecided => run.verdict.property.as_deref() == Some("judge"),
+        VerdictKind::Undecided => verdict.property.as_deref() == Some("judge"),
         VerdictKind::Ok | VerdictKind::Nondeterminism => false,
     }
 }
@@ -108,7 +119,8 @@ pub fn shrink(
         is_reliable: false,
     };
     minimiser.remove_expectations();
-    if !is_out_of_time() {
+    let is_in_sequence = minimiser.run.failed_step().is_some();
+    if !is_out_of_time() && !is_in_sequence {
         minimiser.use_brief_check_if_sufficient();
         let named = simplification::with_named_stalls(&minimiser.plan, &minimiser.run.notes.stalls);
         minimiser.adopt_first_failing(&[named], 0, 1);
@@ -116,8 +128,12 @@ pub fn shrink(
         minimiser.is_reliable =
             plan.variation.is_empty() && minimiser.fails_with_other_seeds(&plan);
     }
-    for &seeds in &SEEDS_PER_PHASE[..if minimiser.is_reliable { 1 } else { 2 }] {
+    let needs_seeds = !minimiser.is_reliable && !is_in_sequence;
+    for &seeds in &SEEDS_PER_PHASE[..if needs_seeds { 2 } else { 1 }] {
         while minimiser.try_all_reductions(seeds) {}
+    }
+    if is_in_sequence && !is_out_of_time() {
+        minimiser.shorten_sequence();
     }
     let PlanMinimiser {
         plan, run, runs, ..
@@ -284,6 +300,28 @@ impl PlanMinimiser<'_> {
         Some(*number)
     }
 
+    /// Adopts the seed with which the plan's sequence fails in the same way after the fewest steps.
+    fn shorten_sequence(&mut self) {
+        let (plan, first_seed) = (Arc::new(self.plan.clone()), self.run.seed);
+        let options = self.options.clone();
+        let work = |number: usize| RunSpec {
+            plan: Arc::clone(&plan),
+            seed: first_seed.wrapping_add(number as u64 + 1),
+            options: options.clone(),
+        };
+        let steps = |run: &FinishedRun| run.failed_step().map(|step| step.number);
+        run_each(SEQUENCE_SEEDS, work, self.jobs, |run| {
+            self.runs += 1;
+            if self.has_same_failure(&run) && steps(&run) < steps(&self.run) {
+                (self.plan.seeds, self.run) = (vec![run.seed], run);
+            }
+            match steps(&self.run) == Some(1) || (self.is_out_of_time)() {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        });
+    }
+
     fn fails_with_other_seeds(&mut self, plan: &Arc<Plan>) -> bool {
         (1..=CONFIRMING_SEEDS).all(|offset| {
             if (self.is_out_of_time)() {
@@ -296,12 +334,6 @@ impl PlanMinimiser<'_> {
         })
     }
 
-    /// Whether `run` fails in the same way as the run that is being minimised. The two verdicts must agree in all of
-    /// these:
-    ///
-    /// - the kind of verdict;
-    /// - the violated property;
-    /// - the kind of call that they blame, or the kind of message if they blame no call.
     fn has_same_failure(&self, run: &FinishedRun) -> bool {
         FailureSignature::of(run) == self.signature
     }

@@ -10,10 +10,10 @@ mod significance;
 pub use significance::BranchComparison;
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
-use crate::shrink::can_shrink;
+use crate::shrink::{FailureSignature, can_shrink};
 use gatehouse_clients::plan::{Plan, RunVariation};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind, Op};
-use gatehouse_judge::verdict::Verdict;
 use search::{FailureCausingEventSearch, RerunExecutor};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -153,8 +153,12 @@ pub fn explain(
         divergent: None,
     };
     let mut search = FailureCausingEventSearch::new(&mut runner);
-    let inevitable = search.find_decisive_event(detected, events.len());
-    let decisive = search.find_confirmed_event(inevitable);
+    // A sequence has a simulation of its own, which no branch changes.
+    let (mut inevitable, mut decisive) = (0, None);
+    if original.finding().property() != Some(Property::P34) {
+        inevitable = search.find_decisive_event(detected, events.len());
+        decisive = search.find_confirmed_event(inevitable);
+    }
     let samples = search
         .outcomes
         .iter()
@@ -270,6 +274,7 @@ impl<'r> ClientCallPosition<'r> {
 /// Details of a run's failure that are used to decide whether a rerun fails in the same way.
 struct FailureFingerprint<'r> {
     run: &'r FinishedRun,
+    signature: FailureSignature,
     /// The first call that the checker's verdict lists as part of the failure.
     call: Option<ClientCallPosition<'r>>,
     /// Virtual time at which the failure became visible, in microseconds. This is the last time at which one of the
@@ -287,15 +292,18 @@ impl<'r> FailureFingerprint<'r> {
             matches!(&event.what, HistoryEventKind::Invoke { call, .. } | HistoryEventKind::Return { call, .. } if named.contains(call))
         });
         let at_us = last.or(events.last()).map_or(0, |event| event.at_us);
-        FailureFingerprint { run, call, at_us }
+        let signature = FailureSignature::of(run);
+        FailureFingerprint {
+            run,
+            signature,
+            call,
+            at_us,
+        }
     }
 
     fn recurs_in(&self, run: &FinishedRun) -> bool {
-        let wording = |verdict: &Verdict| verdict.sentence.replace(char::is_numeric, "");
-        let (verdict, other) = (&self.run.verdict, FailureFingerprint::of(run));
-        (verdict.kind, &verdict.property) == (run.verdict.kind, &run.verdict.property)
-            && self.call == other.call
-            && (self.call.is_some() || wording(verdict) == wording(&run.verdict))
+        let other = FailureFingerprint::of(run);
+        self.signature == other.signature && self.call == other.call
     }
 }
 

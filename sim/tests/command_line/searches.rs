@@ -1,6 +1,7 @@
 //! Command-line tests for branches, `why`, `explore` and `replay --until`.
 
-use super::reports::{assert_has, with_members};
+use super::plan_results::write_put_plan;
+use super::reports::{assert_has, run_line, with_members};
 use super::size::thorough;
 use super::{assert_rejected, json_lines, simulate, stderr, stdout};
 use serde_json::{Value, json};
@@ -332,6 +333,43 @@ fn why_command_reports_the_event_that_made_a_failure_inevitable() {
         report.path(),
         &["why", "race-login"],
         "does not fail, so there is nothing to explain",
+    );
+}
+
+#[test]
+fn shrink_and_why_see_the_steps_of_a_sequence() {
+    let report = tempfile::tempdir().unwrap();
+    let fields = "cluster.members = 1\nchecks = ['limit-sequence', 'v2-sequence']";
+    let plan = write_put_plan(report.path(), "mine", "ok", fields);
+    let options = "--bug v2-refresh-reveals-value";
+    let run = |command| json_result(report.path(), &format!("{command} {plan}:5 {options}"), 0);
+    let step = |result: &Value| -> u64 {
+        let mut words = result["sentence"].as_str().unwrap().split("at step ");
+        words
+            .nth(1)
+            .unwrap()
+            .split(' ')
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    let (original, shrunk) = (run("replay"), run("shrink"));
+    assert!(step(&shrunk) < step(&original), "{shrunk}");
+    let file = shrunk["plan"].as_str().unwrap();
+    assert_has(
+        &std::fs::read_to_string(file).unwrap(),
+        &["checks = [\"v2-sequence\"]"],
+    );
+    let why = stdout(&run_line(report.path(), &format!("why {file}")));
+    let last = format!("step {}", step(&shrunk));
+    assert_has(
+        &why,
+        &[
+            &format!("\n    {last}: "),
+            &format!("{last} begins at sim/src/sequences/v2"),
+            "seeds to confirm a fix",
+        ],
     );
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A *sequence* tests what a history does not record, such as server flags and damaged files. After the plan, one
 //! client takes random steps on a separate cluster, and a model predicts each result. A failed sequence lists its last
-//! 30 steps, and `replay --verbose` prints all of them.
+//! 30 steps, and `replay --verbose` prints all of them. `shrink` looks for a seed with which it fails after fewer steps.
 
 use super::Plan;
 use serde::{Deserialize, Serialize};

@@ -132,10 +132,6 @@ fn check_can_explain(run: &FinishedRun, name: &str) -> Result<(), CommandError> 
         let problem = format!("{name} does not fail, so there is nothing to explain: {verdict}");
         return Err(CommandError::Usage(problem));
     }
-    if verdict.property.as_deref() == Some(SEQUENCES) {
-        let problem = "a sequence has no branches to compare; `replay --verbose` prints its steps";
-        return Err(CommandError::Usage(format!("{verdict}\n{problem}")));
-    }
     Ok(())
 }
 
@@ -145,6 +141,22 @@ fn print_explanation(
     explanation: &FailureExplanation,
     replay: &str,
 ) -> io::Result<()> {
+    if run.verdict.property.as_deref() == Some(SEQUENCES) {
+        writeln!(
+            out,
+            "the seed alone decides the steps of a sequence, not the plan's calls and faults"
+        )?;
+        for line in &run.verdict.explanation {
+            writeln!(out, "    {line}")?;
+        }
+        if let Some(step) = run.failed_step() {
+            writeln!(
+                out,
+                "step {} begins at {}; `shrink` looks for a seed that needs fewer",
+                step.number, step.source
+            )?;
+        }
+    }
     if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
             branches,
