@@ -63,6 +63,8 @@ struct RunJsonLine<'r> {
     answer: Option<gatehouse_sim::run::CellAnswer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cpu_ms: Option<u128>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan_hash: Option<&'r str>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     general: bool,
 }
@@ -87,10 +89,11 @@ pub(crate) fn json_run(
     json_line(out, &line)
 }
 
-/// Returns the line of [`json_run`] for a file of results, which also has the CPU time.
+/// Returns the line of [`json_run`] for a file of results, which also has the CPU time and the plan's hash.
 pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Result<Vec<u8>> {
     let (mut bytes, mut line) = (Vec::new(), run_line(run, history));
     line.cpu_ms = Some(run.notes.cpu_time.as_millis());
+    line.plan_hash = run.history.header.plan_hash.as_deref();
     json_line(&mut bytes, &line).map(|()| bytes)
 }
 
@@ -131,6 +134,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         tolerated: &run.notes.tolerated,
         answer: run.notes.cell_answer,
         cpu_ms: None,
+        plan_hash: None,
         general: run.history.header.general,
     }
 }

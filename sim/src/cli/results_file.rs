@@ -40,6 +40,8 @@ pub(crate) struct StoredRunResult {
     /// It is 0 in the results of earlier releases.
     #[serde(default)]
     pub(crate) cpu_ms: u64,
+    #[serde(default)]
+    pub(crate) plan_hash: Option<String>,
     /// Whether the expectations of its steps were not checked.
     #[serde(default)]
     pub(crate) general: bool,
@@ -83,6 +85,7 @@ impl StoredRunResult {
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
             wall_ms: 0,
             cpu_ms: 0,
+            plan_hash: header.plan_hash.clone(),
             general: header.general,
             marks: marks::count(history),
             rules: RuleCoverage::default(),

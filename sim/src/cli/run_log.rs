@@ -5,6 +5,7 @@ use super::output::stored_line;
 use super::results_file::StoredRunResult;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
+use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::FinishedRun;
 use gatehouse_sim::run_name::is_generated;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +46,7 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
         return Ok(LatestRuns::default());
     }
     let (mut latest, mut outdated) = (BTreeMap::new(), BTreeSet::new());
+    let mut current_plans = BTreeMap::new();
     for line in BufReader::new(File::open(&file).map_err(with_path(&file))?).split(b'\n') {
         // A killed command can leave half a line. If that run failed, its history still counts.
         if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
@@ -52,6 +54,10 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             run.marks.clear();
             outdated.extend(run.history_name().map(ToOwned::to_owned));
             let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
+            current_plans.insert(
+                (run.scenario.clone(), server.clone()),
+                run.plan_hash.clone(),
+            );
             let name = (
                 run.scenario.clone(),
                 run.bug.clone(),
@@ -62,6 +68,12 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             latest.insert((name, run.general), run);
         }
     }
+    // A pass says nothing about the edited plan. A failure counts until its seed has passed.
+    latest.retain(|((scenario, .., server), _), run| {
+        run.verdict != VerdictKind::Ok
+            || is_generated(scenario)
+            || current_plans[&(scenario.clone(), server.clone())] == run.plan_hash
+    });
     for name in latest.values().filter_map(StoredRunResult::history_name) {
         outdated.remove(name);
     }

@@ -45,7 +45,7 @@ fn report_counts_the_latest_result_of_every_run() {
     let report = tempfile::tempdir().unwrap();
     for (expect, seeds, code, summary) in [
         ("ok", "1..5", 0, "5 of 5 runs passed"),
-        ("denied", "2..3", 1, "2 of 5 runs failed"),
+        ("denied", "2..3", 1, "2 of 2 runs failed"),
         ("ok", "2", 1, "1 of 5 runs failed"),
         ("ok", "1..3", 0, "5 of 5 runs passed"),
     ] {
@@ -61,6 +61,15 @@ fn report_counts_the_latest_result_of_every_run() {
             &read_to_string(report.path().join("summary.md")).unwrap(),
             &[summary],
         );
+    }
+    for (expect, minimum, offers_shrink) in [("ok", 9, false), ("denied", 0, true)] {
+        let fields = format!("expect.allowed = {minimum}");
+        let plan = write_put_plan(report.path(), "mine", expect, &fields);
+        simulate(report.path(), &["run", &plan]);
+        simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        let summary = read_to_string(report.path().join("summary.md")).unwrap();
+        assert_has(&summary, &[" replay "]);
+        assert_eq!(summary.contains(" shrink "), offers_shrink, "{summary}");
     }
 }
 

@@ -293,6 +293,20 @@ fn invalid_input_exits_2_with_an_error_message() {
 }
 
 #[test]
+fn error_in_a_fault_names_its_field() {
+    let report = tempfile::tempdir().unwrap();
+    for (fields, reason) in [
+        ("kind = 'kil'", "\nkind: unknown variant"),
+        ("kind = 'kill'\nmember = true", "\nmember: "),
+        ("kind = 'heal'\nat_ms = 'soon'", "\nat_ms: "),
+    ] {
+        let fault = format!("[[fault]]\n{fields}");
+        let plan = plan_results::write_put_plan(report.path(), "wrong", "ok", &fault);
+        assert_rejected(report.path(), &["run", &plan], reason);
+    }
+}
+
+#[test]
 fn run_command_accepts_a_scenario_name_instead_of_a_path() {
     let report = tempfile::tempdir().unwrap();
     let arguments = ["run", "single-member", "--seed", "1", "--format", "json"];

@@ -59,6 +59,7 @@ fn exit_code_agrees_with_the_last_line() {
             0,
             "ok: 4 cells with seed 1; 0 failed, 0 not proved; the caller was denied in 4,",
         ),
+        (" --shard 5/5", 0, "nothing to run: this shard is empty"),
         (
             " --shard 2/2 --bug lock-key-stays",
             1,

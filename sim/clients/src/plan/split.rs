@@ -64,16 +64,34 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
             table.insert(name, value);
         }
         (self.add_defaults)(&mine, &mut others);
-        let own = mine
-            .try_into()
-            .map_err(|error: toml::de::Error| A::Error::custom(error.message()))?;
-        let rest = others.try_into().map_err(|error: toml::de::Error| {
-            A::Error::custom(format!(
-                "{} (these fields are also accepted, except inside a transaction: {})",
-                error.message(),
-                self.own.join(", ")
-            ))
+        let own = deserialize(&mine).map_err(A::Error::custom)?;
+        let rest = deserialize(&others).map_err(|mut message| {
+            if message.starts_with("unknown field") {
+                message += &format!(
+                    " (these fields are also accepted, except inside a transaction: {})",
+                    self.own.join(", ")
+                );
+            }
+            A::Error::custom(message)
         })?;
         Ok((own, rest))
     }
+}
+
+/// Deserialises `table`. An error names its field, which serde does not do for a wrong value in a tagged enum.
+fn deserialize<T: DeserializeOwned>(table: &toml::Table) -> Result<T, String> {
+    let parse = |table: toml::Table| T::deserialize(table).map_err(|it| it.message().to_owned());
+    parse(table.clone()).map_err(|message| {
+        // Only the removal of the wrong field or of the tag changes the error.
+        let matters = |name: &&String| {
+            let mut others = table.clone();
+            others.remove(*name);
+            parse(others).err().as_ref() != Some(&message)
+        };
+        let fields = table.keys().filter(matters);
+        match fields.min_by_key(|name| ["do", "kind"].contains(&name.as_str())) {
+            Some(name) if !message.contains(" field `") => format!("{name}: {message}"),
+            _ => message,
+        }
+    })
 }

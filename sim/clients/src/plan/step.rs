@@ -391,10 +391,7 @@ mod tests {
             let relative = "at_revision = { latest = -1 }";
             let both = format!("{relative}\nrevision = 0");
             assert_eq!(step(relative).unwrap(), step(&both).unwrap());
-            assert_eq!(
-                step("").unwrap_err().message().split(" (").next(),
-                Some("missing field `revision`")
-            );
+            assert_eq!(step("").unwrap_err().message(), "missing field `revision`");
         }
     }
 

@@ -13,6 +13,7 @@ use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::report::{self, CheckedRun};
 use gatehouse_sim::run::settings;
 use gatehouse_sim::run_name;
+use gatehouse_sim::shrink::is_failure;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -29,7 +30,7 @@ pub(super) fn write_page(
         &run.name,
         history,
         checked,
-        &run.commands(args),
+        &run.commands(&checked.finding, args),
         run.plan_text().as_deref(),
         read_orders(file).as_ref(),
     );
@@ -84,7 +85,7 @@ impl<'s> StoredRun<'s> {
     }
 
     /// Returns the command lines that repeat and minimise the run.
-    pub(super) fn commands(&self, args: &ValidatedArgs) -> Vec<String> {
+    pub(super) fn commands(&self, finding: &RunFinding, args: &ValidatedArgs) -> Vec<String> {
         let (plan, run) = (
             self.file.with_extension("toml"),
             quoted(self.history.header.run_name()),
@@ -98,9 +99,9 @@ impl<'s> StoredRun<'s> {
         }
         let unknown = format!("PLAN.toml:{run}");
         let name = self.plan.as_ref().map_or(&unknown, |_| &self.name);
-        ["replay", "shrink"]
-            .map(|command| format!("{} {command} {name}{}", args.program, self.options()))
-            .into()
+        let shrink = is_failure(&finding.verdict).then_some("shrink");
+        let commands = ["replay"].into_iter().chain(shrink);
+        Vec::from_iter(commands.map(|it| format!("{} {it} {name}{}", args.program, self.options())))
     }
 
     pub(super) fn description(
@@ -115,7 +116,7 @@ impl<'s> StoredRun<'s> {
                 it.settings = settings(&plan, finding);
                 it.set_replay(&args.program, &self.options());
             }
-            _ => it.again = self.commands(args).into_iter().next(),
+            _ => it.again = self.commands(finding, args).into_iter().next(),
         }
         it
     }

@@ -7,6 +7,7 @@ use crate::cli::output::json_line;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::run_name;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -58,6 +59,12 @@ pub(super) struct NewFinding {
     pub(super) baseline_seeds: usize,
 }
 
+impl NewFinding {
+    fn run_name(&self) -> String {
+        run_name::of_scenario(&self.scenario, &self.seed.to_string())
+    }
+}
+
 impl fmt::Display for NewFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
@@ -89,7 +96,7 @@ impl ComparisonOutcome {
         )?;
         for new in &self.new {
             writeln!(out, "    new:          {new}")?;
-            writeln!(out, "                  from {} {}", new.scenario, new.seed)?;
+            writeln!(out, "                  from {}", new.run_name())?;
         }
         for signature in &self.shared {
             writeln!(out, "    in both:      {signature}")?;

@@ -96,7 +96,11 @@ impl Campaign {
             conditions = RunConditions::of(&history);
             example.race = gatehouse_sim::report::race(&history, &checked);
             example.page = Some(write_page(&file, &history, &checked, args)?);
-            example.replay = Some(StoredRun::find(&file, &history).commands(args).join("\n"));
+            example.replay = Some(
+                StoredRun::find(&file, &history)
+                    .commands(&checked.finding, args)
+                    .join("\n"),
+            );
         }
         if let Some(signature) = group.finding {
             let builds = group.runs.iter().filter_map(|run| run.etcd.as_ref());

@@ -85,6 +85,7 @@ impl Results {
         let is_complete = self.cells.len() == self.planned;
         let is_proved = self.count("unproved") * 100 <= self.planned * UNPROVED_PERCENT_MAX;
         match self.bug {
+            _ if self.planned == 0 => ExitStatus::Success,
             Some((_, true)) => ExitStatus::Success,
             Some(_) if is_complete => ExitStatus::Violation,
             _ if is_complete && is_proved => self.worst(),
@@ -94,6 +95,9 @@ impl Results {
 
     pub(super) fn verdict(&self, seed: u64) -> String {
         let cells = match self.cells.len() {
+            0 if self.planned == 0 => {
+                return "nothing to run: this shard is empty, because there are fewer cells than shards".to_owned();
+            }
             done if done < self.planned => {
                 format!("interrupted after {done} of {} cells", self.planned)
             }
