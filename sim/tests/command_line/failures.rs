@@ -34,8 +34,8 @@ fn every_name_and_command_of_a_failure_repeats_it() {
             " --bug token-table-volatile",
         ),
         (
-            "fuzz --profile v2 --seed 1".into(),
-            " --bug v2-decided-by-receiver",
+            "fuzz --profile auth --seed 6".into(),
+            " --bug enabled-flag-lost-on-boot",
         ),
         (
             "explore race-stale-follower".into(),

@@ -7,21 +7,22 @@ use std::path::Path;
 #[test]
 fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
     let report = tempfile::tempdir().unwrap();
-    let fuzz = "fuzz --seeds 5..6 --profile disk --format json";
+    let profile = thorough("auth", "disk");
+    let fuzz = format!("fuzz --seeds 6..7 --profile {profile} --format json");
     let fuzz: Vec<&str> = fuzz.split(' ').collect();
     let runs = simulate(report.path(), &fuzz);
     assert_eq!(runs.status.code(), Some(0), "{}", stdout(&runs));
     let lines = json_lines(&runs);
     assert_eq!(lines.len(), 2);
-    let shard = "fuzz --seeds 5..7 --shard 2/2 --profile disk --format json";
+    let shard = format!("fuzz --seeds 6..8 --shard 2/2 --profile {profile} --format json");
     let shard: Vec<&str> = shard.split(' ').collect();
     let shard = json_lines(&simulate(report.path(), &shard));
     assert_eq!(shard.len(), 1);
     assert_eq!(shard[0]["trace_hash"], lines[1]["trace_hash"]);
-    let replay = ["replay", "6", "--profile", "disk", "--format", "json"];
+    let replay = ["replay", "7", "--profile", profile, "--format", "json"];
     let again = simulate(report.path(), &replay);
     assert_eq!(json_lines(&again)[0]["trace_hash"], lines[1]["trace_hash"]);
-    let twice = ["twice", "--profile", "disk", "--seeds", "5..6"];
+    let twice = ["twice", "--profile", profile, "--seeds", "6..7"];
     assert_eq!(
         stdout(&simulate(report.path(), &twice)),
         "ok: 2 runs, each with the same trace hash in both processes\n"
@@ -61,9 +62,9 @@ const V2_ANOMALIES: [&str; 7] = [
 #[test]
 fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
     let report = tempfile::tempdir().unwrap();
-    let mut missing = V2_ANOMALIES.to_vec();
-    // These seeds currently show the anomalies. The ranges keep the test valid when the server's timing changes.
-    let known = [1, 3, 9, 21, 53, 55, 64].map(|seed| (seed, seed));
+    let mut missing = V2_ANOMALIES[..thorough(1, 7)].to_vec();
+    // These seeds currently show the anomalies, in their order. The ranges keep the test valid when the server's timing changes.
+    let known = [53, 55, 1, 64, 21, 9, 3].map(|seed| (seed, seed));
     let ranges = (1..500).step_by(20).map(|first| (first, first + 19));
     for (first, last) in known.into_iter().chain(ranges) {
         let seeds = format!("{first}..{last}");
@@ -252,12 +253,12 @@ steps = [
 fn planted_bug_is_found_by_fuzzing_and_a_plan_that_shows_it_is_minimised() {
     let report = tempfile::tempdir().unwrap();
     // Seed 28 currently shows the bug.
-    let search = ["bugs", "--random", BUG_ARGS[1], "--seeds", "26..1000"];
+    let search = ["bugs", "--random", BUG_ARGS[1], "--seeds", "27..1000"];
     let found = simulate(report.path(), &[&search[..], &BUG_ARGS[2..]].concat());
     assert_eq!(found.status.code(), Some(0), "{}", stdout(&found));
     let line = &json_lines(&found)[0];
     assert_eq!(line["property"], "P14");
-    assert_eq!(line["seeds_to_find"], line["seed"].as_u64().unwrap() - 25);
+    assert_eq!(line["seeds_to_find"], line["seed"].as_u64().unwrap() - 26);
     let seed = line["seed"].to_string();
     let small = report.path().join("gap.toml");
     std::fs::write(&small, GAP_BETWEEN_RANGES).unwrap();

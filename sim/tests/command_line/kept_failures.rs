@@ -112,12 +112,12 @@ fn sigterm_keeps_the_results() {
     for (line, code, result) in [
         ("run race-login --seeds 1..9999", 5, "\nundecided: "),
         (
-            "fuzz --profile v2 --minutes 5",
+            "fuzz --profile mirror --minutes 5",
             0,
             "\nok: interrupted after ",
         ),
         (
-            "fuzz --profile v2 --minutes 5 --bug lock-key-stays",
+            "fuzz --profile mirror --minutes 5 --bug lock-key-stays",
             5,
             "\nundecided: interrupted after ",
         ),

@@ -175,7 +175,14 @@ fn bugs_command_prints_one_line_per_bug_variant() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
-        &["bugs", "authn-changepw-toctou", "--format", "json"],
+        &[
+            "bugs",
+            "authn-changepw-toctou",
+            "--seeds",
+            size::thorough("1", "1..8"),
+            "--format",
+            "json",
+        ],
     );
     assert_eq!(output.status.code(), Some(0));
     let lines = json_lines(&output);
@@ -226,7 +233,10 @@ fn replay_command_reproduces_the_trace_hash_of_a_run() {
 #[test]
 fn determinism_command_compares_trace_hashes_across_two_processes() {
     let report = tempfile::tempdir().unwrap();
-    let output = simulate(report.path(), &["twice", SINGLE, LOGIN, "--seeds", "1..2"]);
+    let output = simulate(
+        report.path(),
+        &["twice", SINGLE, "race-login", "--seeds", "1..2"],
+    );
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
     assert_eq!(
         stdout(&output),

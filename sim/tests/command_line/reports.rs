@@ -12,7 +12,8 @@ pub(super) fn run_line(report: &Path, line: &str) -> Output {
 /// Writes a scenario for fewer members into `directory`, and returns its path. Searches of it take much less time.
 pub(super) fn with_members(directory: &Path, scenario: &str, members: u64) -> String {
     let text = gatehouse_sim::plan::scenarios::text_of(scenario).unwrap();
-    let text = text.replace("\"follower\"", "1");
+    let follower = if members == 1 { "1" } else { "\"follower\"" };
+    let text = text.replace("\"follower\"", follower);
     let path = directory.join(format!("{scenario}.toml"));
     std::fs::write(&path, format!("{text}[cluster]\nmembers = {members}\n")).unwrap();
     path.to_str().unwrap().to_owned()
@@ -116,7 +117,7 @@ fn scheduled_delay_is_named_by_why() {
     }
     without_orders(&plan);
     let [name, _] = explore(report.path(), &options);
-    let line = format!("why {options} --seed {name}");
+    let line = format!("why {options} --seed {name} --jobs 1");
     let why = stdout(&run_line(report.path(), &line));
     assert_has(
         &why,
@@ -357,7 +358,7 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
 fn why_names_no_event_if_every_branch_fails_without_a_call() {
     let report = tempfile::tempdir().unwrap();
     let plan = with_members(report.path(), "race-restart", 1);
-    let line = format!("why {plan} --bug token-table-volatile");
+    let line = format!("why {plan} --bug token-table-volatile --jobs 1");
     let why = stdout(&run_line(report.path(), &line));
     assert_has(&why, &["inevitable from the start"]);
 }

@@ -66,20 +66,25 @@ fn run_reseeded_midway_diverges_only_after_the_reseed() {
 
 /// Tests the `explore` command on `scenario`. Without a planted bug, every order and every run with one injected delay must
 /// pass. With `bug` enabled, `explore` must find the orders that reveal the bug, and `replay` must reproduce that failure.
-fn assert_race_is_covered(scenario: &str, bug: &str, separation: &[[char; 2]]) {
+/// Only a thorough run has more `members` than the bug needs, and tries the delays of several members.
+fn assert_race_is_covered(scenario: &str, members: u64, bug: &str, separation: &[[char; 2]]) {
     let report = tempfile::tempdir().unwrap();
-    let clean = json_result(report.path(), &format!("explore {scenario} --delays 1"), 0);
-    assert_eq!(
-        (&clean["verdict"], &clean["complete"]),
-        (&json!("ok"), &json!(true))
-    );
-    assert_eq!(
-        clean["schedules"],
-        clean["delay_points"].as_u64().unwrap() + 1
-    );
-    assert!(clean["preemption_points"].as_u64().unwrap() > 0, "{clean}");
-    assert!(clean["orders"]["reached"].as_u64().unwrap() > 1, "{clean}");
-    assert_eq!(clean["orders"]["unreached"], json!({}));
+    let smaller = with_members(report.path(), scenario, members);
+    let scenario = thorough(smaller.as_str(), scenario);
+    if thorough(members == 1, true) {
+        let clean = json_result(report.path(), &format!("explore {scenario} --delays 1"), 0);
+        assert_eq!(
+            (&clean["verdict"], &clean["complete"]),
+            (&json!("ok"), &json!(true))
+        );
+        assert_eq!(
+            clean["schedules"],
+            clean["delay_points"].as_u64().unwrap() + 1
+        );
+        assert!(clean["preemption_points"].as_u64().unwrap() > 0, "{clean}");
+        assert!(clean["orders"]["reached"].as_u64().unwrap() > 1, "{clean}");
+        assert_eq!(clean["orders"]["unreached"], json!({}));
+    }
 
     let found = json_result(report.path(), &format!("explore {scenario} --bug {bug}"), 0);
     assert_eq!(found["orders"]["separation"], json!(separation));
@@ -89,6 +94,8 @@ fn assert_race_is_covered(scenario: &str, bug: &str, separation: &[[char; 2]]) {
     };
     let name = found["run"].as_str().unwrap();
     assert_eq!(replay(name, 0)["property"], found["property"]);
+    let without_bug = format!("replay {scenario} --seed {name}");
+    assert_eq!(json_result(report.path(), &without_bug, 0)["verdict"], "ok");
     if found["orders"]["runs"].as_u64() < Some(10) {
         let again = format!("explore {}", found["history"].as_str().unwrap());
         assert_eq!(json_result(report.path(), &again, 0)["run"], found["run"]);
@@ -112,6 +119,7 @@ fn assert_race_is_covered(scenario: &str, bug: &str, separation: &[[char; 2]]) {
 fn explore_command_finds_planted_race_between_login_and_password_change() {
     assert_race_is_covered(
         "race-login",
+        1,
         "authn-changepw-toctou/a",
         &[['k', 'A'], ['C', 'c']],
     );
@@ -119,18 +127,24 @@ fn explore_command_finds_planted_race_between_login_and_password_change() {
 
 #[test]
 fn explore_command_finds_planted_use_of_stale_permissions_on_a_follower() {
-    assert_race_is_covered("race-stale-follower", "stale-member-check/a", &[['k', 'A']]);
+    assert_race_is_covered(
+        "race-stale-follower",
+        2,
+        "stale-member-check/a",
+        &[['k', 'A']],
+    );
 }
 
 #[test]
 fn explore_command_finds_planted_rejection_of_a_new_token_by_a_follower() {
-    assert_race_is_covered("race-token-lag", "token-activation-lag", &[['k', 'A']]);
+    assert_race_is_covered("race-token-lag", 2, "token-activation-lag", &[['k', 'A']]);
 }
 
 #[test]
 fn explore_command_finds_planted_race_between_write_and_role_revocation() {
     assert_race_is_covered(
         "race-revoked-write",
+        1,
         "check-at-api-layer/a",
         &[['k', 'A'], ['C', 'c']],
     );
@@ -240,7 +254,10 @@ fn commands_describe_a_mirror_plan_correctly() {
         ("replay --until 4s", "does not record the states"),
         ("explore", "cannot be explored"),
         (
-            "shrink --seed 1 --bug mirror-misses-deletion",
+            &format!(
+                "shrink --seed 1 --bug mirror-misses-deletion --minutes {}",
+                thorough(0, 1)
+            ),
             ": reduced to 1 fault(s)",
         ),
     ] {
@@ -303,7 +320,7 @@ fn why_command_reports_the_event_that_made_a_failure_inevitable() {
 
     let why = json_result(
         report.path(),
-        &format!("why {plan} --seed {seed} --bug {bug}"),
+        &format!("why {plan} --seed {seed} --bug {bug} --jobs 1"),
         0,
     );
     // The failure needs the write to be delayed and the later revocation not to be, so the revocation decides it.
@@ -339,10 +356,10 @@ fn why_command_reports_the_event_that_made_a_failure_inevitable() {
 #[test]
 fn shrink_and_why_see_the_steps_of_a_sequence() {
     let report = tempfile::tempdir().unwrap();
-    let fields = "cluster.members = 1\nchecks = ['limit-sequence', 'v2-sequence']";
+    let fields = "cluster.members = 1\nchecks = ['metrics', 'backup-sequence']";
     let plan = write_put_plan(report.path(), "mine", "ok", fields);
-    let options = "--bug v2-refresh-reveals-value";
-    let run = |command| json_result(report.path(), &format!("{command} {plan}:5 {options}"), 0);
+    let options = "--bug unchecked-history/b";
+    let run = |command| json_result(report.path(), &format!("{command} {plan}:1 {options}"), 0);
     let step = |result: &Value| -> u64 {
         let mut words = result["sentence"].as_str().unwrap().split("at step ");
         words
@@ -359,7 +376,7 @@ fn shrink_and_why_see_the_steps_of_a_sequence() {
     let file = shrunk["plan"].as_str().unwrap();
     assert_has(
         &std::fs::read_to_string(file).unwrap(),
-        &["checks = [\"v2-sequence\"]"],
+        &["checks = [\"backup-sequence\"]"],
     );
     let why = stdout(&run_line(report.path(), &format!("why {file}")));
     let last = format!("step {}", step(&shrunk));
@@ -367,7 +384,7 @@ fn shrink_and_why_see_the_steps_of_a_sequence() {
         &why,
         &[
             &format!("\n    {last}: "),
-            &format!("{last} begins at sim/src/sequences/v2"),
+            &format!("{last} begins at sim/src/sequences/backups/"),
             "seeds to confirm a fix",
         ],
     );
@@ -409,21 +426,9 @@ fn replay_command_shows_member_states_at_the_requested_time() {
 }
 
 #[test]
-fn failing_schedule_passes_without_the_planted_bug() {
-    let report = tempfile::tempdir().unwrap();
-    let explore = "explore race-login --bug authn-changepw-toctou/a";
-    let found = json_result(report.path(), explore, 0);
-    let replay = format!(
-        "replay race-login --seed {}",
-        found["run"].as_str().unwrap()
-    );
-    assert_eq!(json_result(report.path(), &replay, 0)["verdict"], "ok");
-}
-
-#[test]
 fn explore_command_finds_bugs_that_need_a_crash() {
     let report = tempfile::tempdir().unwrap();
-    let members = thorough(2, 3);
+    let members = thorough(1, 3);
     let plan = with_members(report.path(), "race-restart", members);
     let search = format!("explore {plan} --delays 0 --crashes 1");
     let clean = json_result(report.path(), &search, 0);
@@ -431,6 +436,8 @@ fn explore_command_finds_bugs_that_need_a_crash() {
         clean["schedules"],
         members * clean["delay_points"].as_u64().unwrap() + 1
     );
+    // The first bug needs a second member.
+    with_members(report.path(), "race-restart", members.max(2));
     // A member's comparison of its memory with its store reveals the second bug even before a crash.
     for (bug, prefix) in [
         ("serves-while-starting/a", "1@"),

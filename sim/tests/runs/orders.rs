@@ -156,14 +156,15 @@ fn assert_reaches(plan: Plan, letters: &str, rules: &str) -> usize {
 
 #[test]
 fn four_races_reach_every_order() {
-    for (name, letters, rules, count) in [
+    let races = [
         ("race-revoked-write", "skcarCAR", "sC", 44),
         // A member that has the new password rejects the login without a log entry.
         ("race-login", "skcarCAR", "sC Ak>-ca", 42),
         ("race-stale-follower", "skcarCAR", "Rs", 5),
         // A member waits for the login of a token.
         ("race-token-lag", "skrCAR", "Rs Ar", 4),
-    ] {
+    ];
+    for (name, letters, rules, count) in races.into_iter().skip(thorough(1, 0)) {
         let plan = Plan::clone(&scenarios::named(name).unwrap().plan);
         assert_eq!(assert_reaches(plan, letters, rules), count, "{name}");
     }

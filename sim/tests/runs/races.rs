@@ -1,5 +1,6 @@
 //! Tests that the lines of a race name its cause, for several kinds of failure.
 
+use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_judge::record::HistoryEventKind;
@@ -45,7 +46,7 @@ fn diagram(run: &FinishedRun) -> Vec<DiagramStep> {
 
 #[test]
 fn race_names_the_cause_in_at_most_nine_lines() {
-    for (bug, expected) in [
+    let rows = [
         (
             Bug::TokenActivationLag,
             &["answers call", "is committed, so it lacks call"][..],
@@ -92,7 +93,8 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::StorageMiscountB, &["compacts its keys"]),
         (Bug::AuditSkipsCancelledCall, &["indeterminate"]),
         (Bug::MirrorRevertsMovedClients, &["compact the source"]),
-    ] {
+    ];
+    for (bug, expected) in rows.into_iter().take(thorough(8, usize::MAX)) {
         let run = failing_run(bug);
         let lines = race(&run.history, &run.finding());
         assert!(lines.len() <= 9, "{bug:?}: {lines:#?}");
