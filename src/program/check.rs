@@ -1,6 +1,8 @@
 //! `gatehouse check`: checks the data directory of a stopped member for damage.
 
+use super::data_dir::STORE_FILE;
 use super::output::print_line;
+use super::second_store;
 use crate::args::commands::check::CheckArgs;
 use gatehouse::storage::{DataDirCheckError, check_data_dir};
 use std::process::ExitCode;
@@ -19,6 +21,7 @@ pub(super) fn run(CheckArgs { data_dir }: &CheckArgs) -> ExitCode {
             hook(panic);
         }
     }));
+    second_store::warn_of_choice(data_dir, STORE_FILE);
     let path = data_dir.display();
     match check_data_dir(data_dir) {
         Ok(found) => {

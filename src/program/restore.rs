@@ -6,7 +6,7 @@ use super::error::ProgramError;
 use super::etcd_files::{self, DATABASE, LockedEtcdDataFiles, MEMBER_DIR};
 use super::output::print_line;
 use super::runtime::run_to_completion;
-use super::second_store::LAST_START_FILE;
+use super::second_store::{self, LAST_START_FILE};
 use crate::args::commands::backup::{RestoreArgs, RestoreSettings};
 use crate::args::usage::usage_error;
 use gatehouse::node;
@@ -165,6 +165,7 @@ fn open_source(
 ) -> Result<(BackupFile<File>, Option<LockedEtcdDataFiles>), ProgramError> {
     let (source, flag) = (&restore.file, restore.wal_dir.as_deref());
     let (database, wal_dir) = if source.is_dir() {
+        second_store::warn_of_choice(source, MEMBER_DIR);
         let member_dir = etcd_files::member_dir_in(source);
         (
             member_dir.join(DATABASE),

@@ -4,6 +4,7 @@ use super::data_dir::{STORE_FILE, create_private, rename_durably, temp_path};
 use super::error::ProgramError;
 use super::output::print_line;
 use super::runtime::run_to_completion;
+use super::second_store;
 use crate::args::commands::backup::SnapshotSaveArgs;
 use gatehouse::node::{self, BackupStream};
 use gatehouse::platform::{Disk, is_store_file};
@@ -26,6 +27,7 @@ pub(super) fn save(
         );
         return Err(ProgramError::data_dir(data_dir, io::Error::other(reason)));
     }
+    second_store::warn_of_choice(data_dir, STORE_FILE);
     let temp_dir = temp_path(file, ".part")?;
     let copied = create_private(&temp_dir).and_then(|()| copy_store_files(data_dir, &temp_dir));
     let saved = match copied {

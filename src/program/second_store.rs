@@ -34,6 +34,16 @@ pub(super) fn reject_if_new(data_dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Tells the user of an offline command that it reads only the store `used`, if `data_dir` has both.
+pub(super) fn warn_of_choice(data_dir: &Path, used: &str) {
+    if data_dir.join(STORE_FILE).exists() && !etcd_files(data_dir).is_empty() {
+        eprintln!(
+            "warning: {} holds two stores, Gatehouse's {STORE_FILE} and etcd's {MEMBER_DIR}; this command reads only {used}",
+            data_dir.display()
+        );
+    }
+}
+
 /// Records the contents of the `member` directory for the next start.
 pub(super) fn record_start(data_dir: &Path) -> io::Result<()> {
     let (path, listing) = (

@@ -139,6 +139,29 @@ fn restored_member_directory_beside_the_store_needs_a_choice() {
     copy_directory(&restored, &beside);
     block_on(GrpcTestClient::anonymous(&member.address()).set("k", "own")).unwrap();
     member.kill();
+    let (data_dir, scratch) = (&member.data_dir, tempfile::tempdir().unwrap());
+    let (mut check, mut save, mut restore) = (gatehouse(), gatehouse(), gatehouse());
+    check.arg("check").arg(data_dir);
+    save.args(["snapshot", "save"])
+        .arg(scratch.path().join("backup"))
+        .arg("--data-dir")
+        .arg(data_dir);
+    restore
+        .arg("restore")
+        .arg(data_dir)
+        .arg("--data-dir")
+        .arg(scratch.path().join("new"));
+    for (command, used) in [
+        (check, "member.redb"),
+        (save, "member.redb"),
+        (restore, "member"),
+    ] {
+        let warning = String::from_utf8(run_to_exit(command).stderr).unwrap();
+        assert!(
+            warning.contains(&format!("this command reads only {used}\n")),
+            "{warning}"
+        );
+    }
     choose_store(member, GATEHOUSE);
     assert_eq!(served_value(member).as_deref(), Some("own"));
     fs::rename(&restored, &beside).unwrap();
