@@ -25,17 +25,19 @@
 //! - with `lease_checkpoint_ms`, a lease that is not renewed has at most the time of its last checkpoint plus an
 //!   election timeout, even after an election or a restart. If the interval is at least an election timeout plus 1 s,
 //!   each checkpoint is also made on time;
-//! - membership changes and MoveLeader succeed or fail as the members' roles require, and a learner has started before
-//!   its promotion;
-//! - a full store rejects only requests that may add data;
+//! - membership changes and MoveLeader succeed or fail as the members' roles, health and progress require, a learner has
+//!   started before its promotion, and it serves only serializable reads, Status and Snapshot;
+//! - a full store raises its alarm, and rejects only requests that may add data;
+//! - each error has its gRPC code, and only a watch that can have fallen behind is cancelled as compacted;
 //! - responses list the right voters, learners, peer URLs and alarms, and Status has the right ID, leader, term,
 //!   indices, role and quota;
 //! - HashKV fails only for a compacted or future revision, and hashes of the same revision and compact revision are
 //!   equal;
-//! - while the cluster has no fault, calls do not time out and a watch's last events arrive. The time allowed for each
-//!   is 1 s plus ten round trips, and 20 s more on a lossy network. A call is exempt if its client gives up sooner, or
-//!   if it has to wait, for example for a lock that another client holds. The check also skips calls with forged
-//!   tokens, calls to learners, and logins that overlap an auth change (which makes the login start again);
+//! - while the cluster has no fault, calls do not fail and a watch's last events arrive. The time allowed for each
+//!   is 1 s plus ten round trips, and further round trips on a lossy network. A call is exempt if its client gives up
+//!   sooner, and while it has to wait, for example for a lock that another client holds. The check also skips calls
+//!   with forged tokens, calls to learners, and a membership change that raft drops because another is pending;
+//! - a fault only suspends the deadline of a read, and that of a write whose entry its member has applied;
 //! - after the faults, every member serves again. The checker allows 17 s for recovery after a fault, and calls may
 //!   still fail in that time.
 //!

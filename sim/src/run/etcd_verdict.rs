@@ -15,15 +15,22 @@ const TIMERS_MS: u64 = 1_000;
 /// Number of round trips that a call may take: the connection, the way to the leader, and the steps of a lock.
 const ROUND_TRIPS: u64 = 10;
 
-/// Time that retransmissions may add on a network that loses messages, in milliseconds.
-const RETRANSMISSIONS_MS: u64 = 20_000;
+/// Probability below which a series of lost segments counts as impossible.
+const NEGLIGIBLE: f64 = 1e-8;
+
+/// etcd's default for [`EtcdLimit::WatchBuffer`].
+const WATCH_BUFFER: u64 = 128;
 
 pub(super) fn timing(plan: &Plan, etcd: &Etcd) -> ClusterTiming {
-    let retransmissions_ms = RETRANSMISSIONS_MS * u64::from(plan.network.loss > 0.0);
+    // Each lost segment costs a round trip.
+    let losses = (1..100).take_while(|count| plan.network.loss.powi(*count) > NEGLIGIBLE);
     let mut timing = ClusterTiming::new(
         etcd.election_ms().unwrap_or(plan.cluster.election_ms),
-        TIMERS_MS + ROUND_TRIPS * plan.round_trip_ms() + retransmissions_ms,
+        TIMERS_MS + ROUND_TRIPS * (1 + losses.count() as u64) * plan.round_trip_ms(),
     );
+    let (limits, buffer) = (plan.time_limits(), plan.etcd.get(&EtcdLimit::WatchBuffer));
+    timing.timeouts_ms = Some((limits.timeout_ms, limits.usual_timeout_ms));
+    timing.watch_buffer = Some(buffer.copied().unwrap_or(WATCH_BUFFER));
     timing.lease_checkpoint_ms = plan.etcd.get(&EtcdLimit::LeaseCheckpointMs).copied();
     timing
 }

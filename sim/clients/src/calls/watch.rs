@@ -137,7 +137,8 @@ impl<'s> ResponseReader<'s> {
 }
 
 /// Returns the request stream of a watch. The stream does not end by itself, because that would end the watch. With
-/// `repeats_ids`, each twin is requested again while its ID is taken.
+/// `repeats_ids`, each twin is requested again while its ID is taken. The second twin is also cancelled and at once
+/// created again with the same ID.
 fn requests(
     create: pb::WatchCreateRequest,
     options: WatchOptions,
@@ -158,9 +159,14 @@ fn requests(
         let create = RequestUnion::CreateRequest(create);
         timed.push((Duration::ZERO, create.clone()));
         if watch_id != 0 {
-            timed.extend(repeats_ids.then_some((listening / 4, create)));
-            let cancel = pb::WatchCancelRequest { watch_id };
-            timed.push((listening / 2, RequestUnion::CancelRequest(cancel)));
+            let cancel = RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
+            // On Gatehouse, a later request could end the whole stream, because the token may have expired by then.
+            let later = listening / 4 * u32::from(repeats_ids);
+            timed.extend(repeats_ids.then(|| (later, create.clone())));
+            if watch_id == DUPLICATE_WATCH_IDS[1] {
+                timed.extend([(later, cancel.clone()), (later, create)]);
+            }
+            timed.push((listening / 2, cancel));
         }
     }
     for number in (0..PROGRESS_REQUESTS).filter(|_| options.progress) {

@@ -16,6 +16,9 @@ pub(crate) const TRANSIENT_CODES: [&str; 5] = [
 /// was a learner.
 pub(crate) const LEARNER: &str = "rpc not supported for learner";
 
+/// Error of a member that has not been connected to enough voters to change the membership.
+pub(crate) const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
+
 /// Errors that etcd's Lock and Election services return if the caller's key is missing from the queue of the lock or
 /// election. The checker verifies these errors in a separate check.
 const QUEUE_ERRORS: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];

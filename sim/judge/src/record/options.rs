@@ -101,7 +101,7 @@ pub struct WatchOptions {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin: bool,
     /// Whether the client opens a duplicate (twin) of the watch on the same stream, after it has opened the main watch.
-    /// The client cancels the duplicate when half of the watch's duration has passed.
+    /// The client cancels the duplicate and opens it again with the same ID, and cancels it for good when half of the watch's duration has passed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin_behind: bool,
 }

@@ -77,6 +77,12 @@ pub struct ClusterTiming {
     /// Time between two checkpoints of a lease, in milliseconds, if the plan has enabled them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_checkpoint_ms: Option<u64>,
+    /// The shortest and the median timeout of the calls, in milliseconds. Older histories lack them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeouts_ms: Option<(u64, u64)>,
+    /// Number of responses that can wait for a watch stream before its watches fall behind. Older histories lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watch_buffer: Option<u64>,
 }
 
 impl ClusterTiming {
@@ -86,6 +92,8 @@ impl ClusterTiming {
             election_ms,
             response_ms,
             lease_checkpoint_ms: None,
+            timeouts_ms: None,
+            watch_buffer: None,
         }
     }
 }

@@ -437,7 +437,7 @@ pub(crate) const UNANSWERED: ViolationCause = ViolationCause {
     signature: "call/unanswered",
     property: Property::P22,
     impact: ViolationImpact::WrongRefusal,
-    headline: "a cluster without faults did not answer a call",
+    headline: "a member did not answer a call",
 };
 
 pub(crate) const LOGIN_ACCEPTED: ViolationCause = ViolationCause {

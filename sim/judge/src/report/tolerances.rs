@@ -38,11 +38,13 @@ pub enum ToleratedServerBehaviour {
     EmptyRangeDenied,
     /// A call is rejected for its invalid token while authentication is off.
     TokenRejectedWhileOff,
+    /// The write that exceeds the quota takes effect, although it fails with `database space exceeded`.
+    WriteBeyondQuota,
 }
 
 /// Defines the rule sets, etcd's and Gatehouse's, by which a history can be checked. Each row holds a server behaviour,
 /// the rule sets that tolerate it, and a description for users.
-const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 12] = [
+const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 13] = [
     (
         ToleratedServerBehaviour::OldAuthRevision,
         &[RuleSet::Etcd],
@@ -102,6 +104,11 @@ const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 12] = [
         ToleratedServerBehaviour::TokenRejectedWhileOff,
         &[RuleSet::Etcd],
         "token rejected while authentication was off",
+    ),
+    (
+        ToleratedServerBehaviour::WriteBeyondQuota,
+        &[RuleSet::Etcd],
+        "write took effect despite `database space exceeded`",
     ),
 ];
 

@@ -120,6 +120,12 @@ impl MemberProgress {
         snapshots.map(|change| change.from + 1..=change.to)
     }
 
+    /// Whether `member` has received the entry at `index` in a snapshot, and so has not applied it.
+    pub(crate) fn has_skipped(&self, member: u64, index: usize) -> bool {
+        let mut changes = self.changes(member).iter();
+        changes.any(|change| change.is_snapshot && change.from < index && index <= change.to)
+    }
+
     /// Returns the members that believed themselves to be the leader at some moment of `interval`.
     pub(crate) fn leaders(&self, interval: HistoryEventInterval) -> impl Iterator<Item = u64> {
         let leaders = self.0.iter().filter(move |(_, Member { roles, .. })| {

@@ -10,7 +10,7 @@ mod stability;
 mod state;
 
 pub(crate) use replay::{ReplayedEntry, is_same_result};
-pub(crate) use state::ClusterState;
+pub(crate) use state::{ClusterState, is_about_members, is_served_by_learner};
 
 use crate::facts::timeline::Timeline;
 use crate::model::call_outcomes::HistoryEventInterval;
@@ -38,10 +38,21 @@ impl<'h> ReplayedLog<'h> {
         let (entries, states) = replay::replay(timeline);
         let numbered = (1..).zip(&entries);
         let by_call = numbered.filter_map(|(index, entry)| Some((entry.call?, index)));
+        let members = MemberProgress::of(timeline);
+        // etcd lets only a single voter add a voter that it then needs for its quorum.
+        let voters = |state: &ClusterState| state.members.values().filter(|it| !**it).count();
+        let without_quorum = (1..).zip(&entries).filter_map(|(index, entry)| {
+            let Op::MemberAdd { new, .. } = entry.op? else {
+                return None;
+            };
+            let joined_us = members.times_reaching(*new, index).next();
+            (entry.call.is_some() && (voters(&states[index - 1]), voters(&states[index])) == (1, 2))
+                .then_some((entry.at_us, joined_us.unwrap_or(u64::MAX)))
+        });
         ReplayedLog {
             by_call: by_call.collect(),
-            stability: Stability::of(timeline, timing),
-            members: MemberProgress::of(timeline),
+            stability: Stability::of(timeline, timing, without_quorum.collect()),
+            members,
             entries,
             states,
         }

@@ -71,8 +71,9 @@ pub(super) fn replay<'h>(timeline: &Timeline<'h>) -> (Vec<ReplayedEntry<'h>>, Ve
             let call = waiting.remove(chosen).call;
             entry.call = Some(call.number);
             entry.op = Some(call.op.place().map_or(call.op, |_| logged));
-            entry.is_executed =
-                call.reply().is_some() || entry.is_executed && call.error().is_none();
+            // etcd compares a write with its quota once more when it applies it, and then only reports the excess.
+            let may_have_effect = call.error().is_none_or(|it| it == Refusal::NoSpace);
+            entry.is_executed = call.reply().is_some() || entry.is_executed && may_have_effect;
         }
         if let Some(op) = entry.op.filter(|_| entry.is_executed) {
             state.perform(op);
@@ -135,8 +136,8 @@ fn choose(
             return None;
         } else if call.reply().is_some() {
             1
-        } else if matches!(logged, Op::LeaseRevoke { .. }) || is_membership_change(logged) {
-            // The call can have been rejected before the log, and the entry can be an expiry or another member's.
+        } else if may_precede_log(call) {
+            // The entry can be an expiry or another member's.
             return None;
         } else {
             3
@@ -144,6 +145,21 @@ fn choose(
         Some((rank, call.ended, position))
     });
     ranked.min().map(|(.., position)| position)
+}
+
+/// Whether `call` can have got its error without an entry, although an entry that fits it needs no call.
+fn may_precede_log(call: &Call<'_>) -> bool {
+    use Refusal::{MemberKnown, MemberNotFound, TooManyLearners};
+    match call.op {
+        Op::LeaseRevoke { .. } | Op::MemberPromote { .. } => true,
+        op => {
+            is_membership_change(op)
+                && !matches!(
+                    call.error(),
+                    Some(MemberKnown | MemberNotFound | TooManyLearners)
+                )
+        }
+    }
 }
 
 impl Proposal<'_> {

@@ -1,11 +1,12 @@
 //! The periods in which deadlines apply to etcd. Unlike Gatehouse, it promises no time for its recovery, so every
-//! disturbance suspends them at all members.
+//! disturbance suspends them at all members. Only the deadline of an answer applies again sooner: see [`MemberDelays`].
 
 use crate::facts::disturbances::{Disturbance, Disturbances, Periods, Reach};
 use crate::facts::timeline::{Timeline, events};
 use crate::record::calls::Call;
-use crate::record::operations::is_membership_change;
+use crate::record::operations::{is_membership_change, may_write};
 use crate::record::{AnnotationKind, ClusterTiming, FaultEvent, HistoryEventKind, Op};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Longest pause before a member reconnects, or the network of an earlier simulator repeats a blocked message, in
 /// microseconds. The pause doubles, so it is also no longer than the fault was.
@@ -22,13 +23,68 @@ pub(crate) struct Stability {
     pub(crate) service: ClusterInstabilityPeriods,
     /// The periods in which any injected fault was active.
     pub(crate) faults: Periods,
+    /// The delays of each member that has been called.
+    pub(crate) delays: BTreeMap<u64, MemberDelays>,
     pub(crate) election_us: u64,
     /// Time in which a stable cluster must answer a call or deliver an event.
     pub(crate) response_us: u64,
 }
 
+/// The periods in which the answers of one member can be delayed.
+pub(crate) struct MemberDelays {
+    /// Those that affect even what the member does alone.
+    pub(crate) alone: Periods,
+    /// Each disturbance of the cluster, until the member has served a later call that needs a quorum, or has committed
+    /// an entry as the leader.
+    pub(crate) with_peers: Periods,
+}
+
+impl MemberDelays {
+    fn of(
+        timeline: &Timeline<'_>,
+        member: u64,
+        disturbances: &[Disturbance],
+        periods: &Periods,
+    ) -> MemberDelays {
+        let own = disturbances
+            .iter()
+            .filter(|it| it.reach != Reach::Replication && it.member.is_none_or(|it| it == member));
+        let alone = Periods::from_iter(own.map(|it| it.period).chain(scheduled_delays(timeline)));
+        let served = timeline.calls.values().filter(|call| {
+            let needs_quorum = may_write(call.op)
+                || matches!(call.op, Op::Login { .. })
+                || call.op.is_data() && !call.op.is_local();
+            call.member == member && call.reply().is_some() && needs_quorum
+        });
+        let led = events(timeline.history).filter(|(at, what)| {
+            let mut elections = timeline.elections.iter();
+            matches!(what, HistoryEventKind::Committed { .. })
+                && (elections.rfind(|it| it.at.event < at.event))
+                    .is_some_and(|it| it.member == member)
+        });
+        let served = served.map(|call| (call.sent_us, call.ended_us));
+        let served = BTreeMap::from_iter(served.chain(led.map(|(at, _)| (at.at_us, at.at_us))));
+        let until_served = periods.iter().map(|(from, to)| {
+            let served_us = served
+                .range(to..)
+                .next()
+                .map_or(u64::MAX, |(_, at_us)| *at_us);
+            (from, served_us.min(to.saturating_add(RECOVERY_US)))
+        });
+        MemberDelays {
+            with_peers: until_served.chain(alone.iter()).collect(),
+            alone,
+        }
+    }
+}
+
 impl Stability {
-    pub(super) fn of(timeline: &Timeline<'_>, timing: ClusterTiming) -> Stability {
+    /// `without_quorum` has the periods in which the cluster needs a voter that has not joined yet.
+    pub(super) fn of(
+        timeline: &Timeline<'_>,
+        timing: ClusterTiming,
+        without_quorum: Vec<(u64, u64)>,
+    ) -> Stability {
         let (election_us, response_us) = (
             timing.election_ms.saturating_mul(1_000),
             timing.response_ms.saturating_mul(1_000),
@@ -38,9 +94,11 @@ impl Stability {
             .calls
             .values()
             .filter(|call| matches!(call.op, Op::MoveLeader { .. }) && call.error().is_none());
-        let transfers =
-            transfers.map(|call| (call.sent_us, call.ended_us.saturating_add(election_us)));
-        let mut others: Vec<(u64, u64)> = transfers.collect();
+        let transfers = transfers.map(|call| {
+            let attempt_us = election_us * u64::from(call.reply().is_none());
+            (call.sent_us, call.ended_us.saturating_add(attempt_us))
+        });
+        let mut others: Vec<(u64, u64)> = transfers.chain(without_quorum).collect();
         others.extend(lost_period(timeline));
         others.extend(
             events(timeline.history).filter_map(|(at, what)| match what {
@@ -50,9 +108,7 @@ impl Stability {
                 _ => None,
             }),
         );
-        let delays =
-            (timeline.history.annotations()).filter(|it| it.kind == AnnotationKind::ScheduledDelay);
-        others.extend(delays.map(|it| (it.from_us, it.until_us)));
+        others.extend(scheduled_delays(timeline));
         let first_fault_us = first_fault_us(timeline);
         let all = Disturbances::of(timeline).all.into_iter();
         let (absences, all): (Vec<_>, Vec<_>) = all.partition(|it| it.reach == Reach::Absence);
@@ -69,7 +125,16 @@ impl Stability {
         };
         let mut service = prolonged(&|_| RECOVERY_US);
         service.absences.extend(start_periods(timeline));
+        let disturbances = [&all[..], &service.absences].concat();
+        let called = BTreeSet::from_iter(timeline.calls.values().map(|call| call.member));
+        let delays_of = |member| {
+            (
+                member,
+                MemberDelays::of(timeline, member, &disturbances, &periods),
+            )
+        };
         Stability {
+            delays: called.into_iter().map(delays_of).collect(),
             faults: all
                 .iter()
                 .filter(|it| it.is_injected)
@@ -104,6 +169,12 @@ impl Stability {
     }
 }
 
+fn scheduled_delays(timeline: &Timeline<'_>) -> impl Iterator<Item = (u64, u64)> {
+    let delays =
+        (timeline.history.annotations()).filter(|it| it.kind == AnnotationKind::ScheduledDelay);
+    delays.map(|it| (it.from_us, it.until_us))
+}
+
 /// Returns the time of the first fault or change of the leader, or `u64::MAX`.
 fn first_fault_us(timeline: &Timeline<'_>) -> u64 {
     use FaultEvent::{ClockDrift, ClockOffset, Restart};
@@ -124,7 +195,7 @@ fn start_periods(timeline: &Timeline<'_>) -> Vec<Disturbance> {
         };
         let event = &timeline.history.events[*event];
         let served = timeline.calls.values().filter(|call| {
-            call.member == member && call.ended_us > event.at_us && call.reply().is_some()
+            call.member == member && call.sent_us >= event.at_us && call.reply().is_some()
         });
         let limit_us = event.at_us.saturating_add(RECOVERY_US);
         Some(Disturbance {

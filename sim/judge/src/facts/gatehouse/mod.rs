@@ -95,7 +95,7 @@ impl<'h> GatehouseFacts<'h> {
     fn twin_created_us(&self, call: &ClientCall<'_>) -> u64 {
         let limits = self.history.header.limits;
         let is_pending = call.op.as_watch().is_some_and(|watch| {
-            watch.options.twin_behind && call.evaluations <= 1 + u64::from(watch.options.twin)
+            watch.options.twin_behind && call.evaluations <= 2 + u64::from(watch.options.twin)
         });
         match is_pending && limits.is_some_and(|it| it.max_staleness_ms.is_some()) {
             true => self

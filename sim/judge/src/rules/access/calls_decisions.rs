@@ -150,6 +150,11 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             // A server can return these errors before it checks the caller.
             Some(Refusal::NoSpace | Refusal::TooManyTokens | Refusal::NotEnoughStarted) => false,
             Some(Refusal::PasswordTooLong) => false,
+            Some(Refusal::Compacted)
+                if call.op.as_watch().is_some_and(|it| it.start_revision < 0) =>
+            {
+                false
+            }
             // Any other error shows that the caller passed the auth checks.
             _ => {
                 let cancellation = call
@@ -253,7 +258,10 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     fn check_token_rejected_while_off(&self, findings: &mut CheckFindings) -> bool {
         let is_off = self.indexed.states.cover(self.lagging)
             && self.states(self.lagging).all(|state| !state.is_enabled());
-        if is_off && !findings.tolerate(ToleratedServerBehaviour::TokenRejectedWhileOff) {
+        let has_no_token = self.indexed.log.is_some() && self.call.token.is_none();
+        if is_off
+            && (has_no_token || !findings.tolerate(ToleratedServerBehaviour::TokenRejectedWhileOff))
+        {
             let cause = self.in_context(causes::WRONG_DENIAL.into());
             findings.add_call(cause, self.call, "authentication was off", &[]);
         }
@@ -277,12 +285,14 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return false;
         }
         // A member that still has authentication off ignores the token, so the call reaches the log without a user.
-        let is_due_to_lag = error == Refusal::UserEmpty && self.may_be_off(self.lagging)
+        let is_due_to_lag = error == Refusal::UserEmpty
+            && self.may_be_off(self.lagging)
+            && self.states(self.lagging).any(AuthAccounts::is_enabled)
             || !is_about_token && !self.needs_current_state() && self.may_deny(self.lagging);
         let lacks_root = error == Refusal::PermissionDenied
             && self
                 .states(self.lagging)
-                .any(|state| !state.is_admin(self.user()));
+                .any(|state| state.is_enabled() && !state.is_admin(self.user()));
         let mut accesses = key_accesses(call.op).into_iter();
         let tolerances = [
             (

@@ -33,7 +33,7 @@ pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &m
 
 /// Returns the index at which the access of `user` changed, and that of the state whose data `call` has wrongly returned.
 fn find_leak(log: &ReplayedLog<'_>, call: &Call<'_>, user: &str) -> Option<(usize, usize)> {
-    let reply = call.reply()?;
+    call.reply()?;
     let (allowed, denied): (Vec<usize>, Vec<usize>) =
         deciding_indices(log, call).partition(|index| {
             let state = &log.states[*index];
@@ -44,6 +44,8 @@ fn find_leak(log: &ReplayedLog<'_>, call: &Call<'_>, user: &str) -> Option<(usiz
     let read = denied
         .into_iter()
         .find(|index| fits(&log.states[*index], call))?;
+    // The response itself can have another order of ties than the model.
+    let reply = &expected(&log.states[read], call).ok()?;
     let mut results = allowed
         .iter()
         .flat_map(|index| expected(&log.states[*index], call));

@@ -41,7 +41,7 @@ fn expected_code(op: &Op, code: &str, message: &str) -> Option<&'static str> {
     }
 }
 
-pub(super) fn code_of(error: Refusal) -> &'static str {
+pub(crate) fn code_of(error: Refusal) -> &'static str {
     use Refusal as R;
     match error {
         R::InvalidToken => "Unauthenticated",

@@ -18,6 +18,13 @@ use std::ops::RangeInclusive;
 pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         check_login(log, call, findings);
+        if call.error() == Some(Refusal::NoSpace)
+            && (log.index_of(call)).is_some_and(|index| log.entry(index).is_executed)
+            && !findings.tolerate(ToleratedServerBehaviour::WriteBeyondQuota)
+        {
+            let objection = "it took effect";
+            findings.add_call(causes::REJECTED_WRITE_APPLIED, call, objection, &[]);
+        }
         let Some(reply) = call.reply() else { continue };
         let has_entry = match call.op {
             Op::Login { .. } => log.login_indices(call).is_some(),
@@ -83,7 +90,7 @@ pub(super) fn is_explained(
         op => !op.is_watch() && !is_membership_change(op),
     };
     let reveals_state = match call.error() {
-        Some(error) => !is_denial(error) && !error.is_about_leadership(),
+        Some(error) => !is_denial(error) && !error.is_about_members(),
         None => call.reply().is_some() && (entry.is_some() || !may_write(call.op)),
     };
     if !is_checked || !reveals_state || lists_stored_grants_of_root(log, call) {
@@ -96,11 +103,7 @@ pub(super) fn is_explained(
         return None;
     }
     let mut deciding = states[deciding_indices(log, call)].iter();
-    Some(match call.error() {
-        // A member that exceeds its quota rejects the call first, and raises the alarm afterwards.
-        Some(Refusal::NoSpace) => states.iter().any(ClusterState::has_alarm),
-        _ => deciding.any(|state| fits(state, call)),
-    })
+    Some(deciding.any(|state| fits(state, call)))
 }
 
 /// Whether the outcome of `call` is right in `state`, apart from [missing leases](lacks_leases).
@@ -179,7 +182,7 @@ fn lists_stored_grants_of_root(log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
         && states.any(|state| {
             let mut stored = state.model.accounts().grants(role);
             stored.sort_by(|one, other| one.key.cmp(&other.key));
-            stored == reply.permissions
+            stored == reply.permissions && state.check(call.op).is_ok()
         })
 }
 

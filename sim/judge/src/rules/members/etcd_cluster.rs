@@ -4,19 +4,41 @@
 //! The rules that depend on an ID therefore apply only to machines that have always had the same.
 
 use crate::facts::calls::call_facts::CallFacts;
-use crate::facts::etcd::{ClusterState, ReplayedLog};
+use crate::facts::clocks::drift_bounds;
+use crate::facts::etcd::{ClusterState, ReplayedLog, is_about_members, is_served_by_learner};
 use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
+use crate::model::inconclusive_errors::UNHEALTHY;
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{ClusterReport, Op, ReportedStatus};
+use crate::record::{ClusterReport, Op, Outcome, ReportedStatus};
 use crate::report::causes;
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeSet;
 
 const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
+/// Time for which a member must have been connected to a peer to count it as healthy (etcd's `HealthInterval`).
+const HEALTH_US: u128 = 5_000_000;
+
+/// Share of the leader's log that a learner must have for its promotion, in percent.
+const IN_SYNC_PERCENT: usize = 90;
+
 pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
+    for call in indexed.calls.values().filter(|it| is_about_members(it.op)) {
+        let Some(is_explained) = ClusterCall { indexed, log, call }.is_rejection_explained() else {
+            continue;
+        };
+        findings
+            .coverage
+            .count(Rule::Rejection, is_explained.is_some());
+        if is_explained == Some(false) {
+            let objection = "the members, their roles and their health do not explain that error";
+            let cause = causes::WRONG_CLUSTER_RESPONSE.with("rejected");
+            findings.add_call(cause, call, objection, &[]);
+        }
+    }
     let mut add = |call: &Call<'_>, detail, objection: Option<String>| {
         if let Some(objection) = objection {
             findings.add_call(
@@ -28,11 +50,11 @@ pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &m
         }
     };
     for call in indexed.calls.values() {
-        if is_membership_change(call.op) || matches!(call.op, Op::MoveLeader { .. }) {
-            let checked = ClusterCall { indexed, log, call };
-            add(call, "accepted", checked.wrong_success());
-            add(call, "rejected", checked.wrong_rejection());
-        }
+        add(
+            call,
+            "accepted",
+            ClusterCall { indexed, log, call }.wrong_success(),
+        );
     }
     for (call, cluster) in &indexed.timeline.cluster_reports {
         if let Some(call) = indexed.calls.get(call).filter(|it| it.reply().is_some()) {
@@ -117,6 +139,11 @@ impl ClusterCall<'_, '_, '_> {
 
     fn wrong_success(&self) -> Option<String> {
         self.call.reply()?;
+        let member = self.call.member;
+        let is_learner = |state: &ClusterState| state.members.get(&member) == Some(&true);
+        if !is_served_by_learner(self.call.op) && self.states_of(member).iter().all(is_learner) {
+            return Some(format!("n{member} was a learner"));
+        }
         if let Op::MoveLeader { to } = self.call.op {
             // After a fault, the member can learn of an election that is long over.
             let is_disturbed = self.log.stability.faults.overlaps(0, self.call.ended_us);
@@ -124,7 +151,8 @@ impl ClusterCall<'_, '_, '_> {
             let has_led = self.log.members.leaders(interval).any(|it| it == *to);
             return (!has_led).then(|| format!("n{to} did not become the leader"));
         }
-        let index = self.log.index_of(self.call)?;
+        let index =
+            (self.log.index_of(self.call)).filter(|_| is_membership_change(self.call.op))?;
         let entry = self.log.entry(index);
         match (self.call.op, entry.refusal) {
             (_, Some(Refusal::TooManyLearners))
@@ -148,8 +176,76 @@ impl ClusterCall<'_, '_, '_> {
         }
     }
 
-    fn wrong_rejection(&self) -> Option<String> {
-        let error = self.call.error()?;
+    /// Whether the client has certainly sent the current ID of `machine`. It learns IDs from the responses to MemberAdd.
+    fn knows_id(&self, machine: u64) -> bool {
+        let mut additions = (self.indexed.calls.values())
+            .filter(|it| matches!(it.op, Op::MemberAdd { .. }) && it.sent < self.call.ended);
+        self.has_constant_id(machine)
+            || self.indexed.timeline.new_cluster().is_none()
+                && additions.all(|it| it.interval().to < self.call.sent)
+    }
+
+    /// Returns the voters and learners that have been running for `length_us`, and the event at which that time began.
+    /// Returns `None` unless the cluster has been stable since.
+    fn running_for(&self, length_us: u64) -> Option<(BTreeSet<u64>, usize)> {
+        let (stability, call) = (&self.log.stability, self.call);
+        let since_us = (call.sent_us).checked_sub(length_us + stability.response_us / 2)?;
+        let since = self.indexed.timeline.event_at(since_us);
+        let state = self.states_of(call.member).last()?;
+        let running = state.members.keys().copied().filter(|it| {
+            self.log.members.applied_before(*it, since) > 0
+                && stability.service.is_present(*it, since_us, call.ended_us)
+        });
+        // Nobody listens on a second URL, so a member that has one seems to fail at times.
+        (stability.had_to_serve(since_us, call) && state.second_urls.0.is_empty())
+            .then(|| (running.collect(), since))
+    }
+
+    /// Whether the voters that have been running for `length_us` are too few for the call. If `is_strict`, an addition needs
+    /// all of them, as in some releases.
+    fn lacks_voters(&self, length_us: u64, is_strict: bool) -> Option<bool> {
+        let (running, _) = self.running_for(length_us)?;
+        let state = self.states_of(self.call.member).last()?;
+        let mut voters =
+            BTreeSet::from_iter(state.members.keys().filter(|it| state.is_voter(**it)));
+        match self.call.op {
+            Op::MemberAdd { .. } if is_strict => {
+                return Some(voters.iter().any(|it| !running.contains(it)));
+            }
+            Op::MemberAdd { learner: true, .. } => return Some(false),
+            Op::MemberAdd { .. } if voters.len() == 1 => {}
+            Op::MemberAdd { .. } => drop(voters.insert(&0)),
+            Op::MemberPromote { new } => drop(voters.insert(new)),
+            Op::MemberRemove { old } if self.knows_id(*old) => drop(voters.remove(old)),
+            Op::MemberRemove { .. } => return None,
+            _ => return Some(false),
+        }
+        Some(2 * voters.iter().filter(|it| running.contains(it)).count() <= voters.len())
+    }
+
+    fn may_lag(&self, learner: u64) -> Option<bool> {
+        let (running, since) = self.running_for(0).filter(|_| self.knows_id(learner))?;
+        // The leader counts its uncommitted entries too.
+        let until_us = self
+            .call
+            .ended_us
+            .saturating_add(self.log.stability.response_us / 2);
+        let entries = self.log.entries().filter(|(_, it)| it.at_us <= until_us);
+        let applied = self.log.members.applied_before(learner, since);
+        Some(
+            !running.contains(&learner)
+                || applied.saturating_mul(100) <= IN_SYNC_PERCENT * entries.count(),
+        )
+    }
+
+    /// Returns `None` unless the error of the call is about the members, and `Some(None)` if the history does not tell.
+    fn is_rejection_explained(&self) -> Option<Option<bool>> {
+        if matches!(self.call.outcome, Some(Outcome::Refused { message, .. }) if message == UNHEALTHY)
+        {
+            let (_, health_us) = drift_bounds(HEALTH_US, self.indexed.history.header.tokens);
+            return Some(self.lacks_voters(health_us, true));
+        }
+        let error = self.call.error().filter(|it| it.is_about_members())?;
         // A follower forwards a promotion to the leader.
         let deciders = self
             .log
@@ -157,34 +253,43 @@ impl ClusterCall<'_, '_, '_> {
             .leaders(self.call.interval())
             .chain([self.call.member]);
         let mut states = deciders.flat_map(|member| self.states_of(member));
-        let is_explained = match (self.call.op, error) {
+        let unless_unknown = |target: &u64, is_explained: bool| {
+            (is_explained || self.knows_id(*target)).then_some(is_explained)
+        };
+        Some(match (self.call.op, error) {
             (Op::MemberAdd { new, .. }, Refusal::MemberKnown) => {
-                states.any(|it| it.members.contains_key(new))
+                Some(states.any(|it| it.members.contains_key(new)))
             }
-            (Op::MemberUpdate { of, .. }, Refusal::MemberKnown | Refusal::MemberNotFound) => {
-                error == Refusal::MemberNotFound && !self.has_constant_id(*of)
-                    || states.any(|it| it.check(self.call.op) == Err(error))
+            // etcd derives an ID from the URL and the second, and never reuses that of a removed member.
+            (Op::MemberAdd { new, .. }, Refusal::MemberNotFound) => {
+                let earlier = &self.log.states[..=*self.log.indices(self.call.interval()).end()];
+                Some(earlier.iter().any(|it| it.members.contains_key(new)))
+            }
+            (Op::MemberUpdate { .. }, Refusal::MemberKnown) => {
+                Some(states.any(|it| it.check(self.call.op) == Err(error)))
             }
             (Op::MemberAdd { learner, .. }, Refusal::TooManyLearners) => {
-                *learner && states.any(|it| it.members.values().any(|is_learner| *is_learner))
+                Some(*learner && states.any(|it| it.members.values().any(|is_learner| *is_learner)))
             }
             (Op::MemberPromote { new }, Refusal::NotALearner) => {
-                states.any(|it| it.members.get(new) != Some(&true))
+                Some(states.any(|it| it.members.get(new) != Some(&true)))
             }
+            (Op::MemberPromote { new }, Refusal::LearnerLags) => self.may_lag(*new),
             (
-                Op::MemberRemove { old: target } | Op::MemberPromote { new: target },
+                Op::MemberRemove { old: target }
+                | Op::MemberPromote { new: target }
+                | Op::MemberUpdate { of: target, .. },
                 Refusal::MemberNotFound,
-            )
-            | (Op::MoveLeader { to: target }, Refusal::BadTransferee) => {
-                !self.has_constant_id(*target) || states.any(|it| !it.is_voter(*target))
+            ) => unless_unknown(target, states.any(|it| !it.members.contains_key(target))),
+            (Op::MoveLeader { to }, Refusal::BadTransferee) => {
+                unless_unknown(to, states.any(|it| !it.is_voter(*to)))
             }
-            (Op::MoveLeader { .. }, Refusal::NotLeader) => self
-                .settled_leader()
-                .is_none_or(|(_, leader)| leader != self.call.member),
-            _ => true,
-        };
-        (!is_explained).then(|| {
-            "the members and their roles at that time do not explain that error".to_owned()
+            (Op::MoveLeader { .. }, Refusal::NotLeader) => {
+                (self.settled_leader()).map(|(_, leader)| leader != self.call.member)
+            }
+            (_, Refusal::NotEnoughStarted) => self.lacks_voters(0, false),
+            (_, Refusal::NotLeader) => None,
+            _ => Some(false),
         })
     }
 
@@ -212,7 +317,14 @@ impl ClusterCall<'_, '_, '_> {
             ),
             lists(states.last()?),
         );
-        let is_right = states.iter().any(|state| lists(state) == listed);
+        let has_names = |state: &ClusterState| {
+            !matches!(self.call.op, Op::MemberList { .. })
+                || (state.result_of(self.call.op).ok().zip(self.call.reply()))
+                    .is_some_and(|(expected, actual)| expected.names == actual.names)
+        };
+        let is_right = states
+            .iter()
+            .any(|state| lists(state) == listed && has_names(state));
         (!is_right).then(|| {
             let [listed, last] = [listed, last].map(|(voters, learners, urls)| {
                 let urls = urls

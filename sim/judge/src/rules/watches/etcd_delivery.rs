@@ -24,6 +24,7 @@ type WrongWatch = (DetailedCause, String, Option<i64>);
 
 pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let streams = &indexed.timeline.watch_streams;
+    let buffer = indexed.history.header.timing.and_then(|it| it.watch_buffer);
     for call in indexed.calls.values() {
         let Some(watch) = Watch::of(log, call, streams.get(&call.number).copied()) else {
             continue;
@@ -34,9 +35,13 @@ pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &m
                 .is_some_and(|at_us| watch.is_due(at_us));
             findings.coverage.count(Rule::WatchDelivery, is_due);
         }
+        let may_lag = watch.may_have_lagged(buffer.unwrap_or(0));
+        if watch.watched.ended.is_some() {
+            findings.coverage.count(Rule::Rejection, may_lag.is_some());
+        }
         let wrong = (watch.check_events(&watch.watched.changes, watch.first_revision))
             .or_else(|| watch.check_options())
-            .or_else(|| watch.check_end())
+            .or_else(|| watch.check_end(may_lag != Some(false)))
             .or_else(|| watch.check_delivery())
             .or_else(|| watch.check_stream())
             .or_else(|| watch.check_twins());
@@ -72,6 +77,13 @@ impl<'l, 'h> Watch<'l, 'h> {
         stream: Option<&'l [WatchResponse]>,
     ) -> Option<Self> {
         let (request, reply) = (call.op.as_watch()?, call.reply()?);
+        // Older releases reject a negative start only after they have created the watch.
+        let ended = reply.watched.as_ref()?.ended.as_ref();
+        if request.start_revision < 0
+            && ended.is_some_and(|it| Refusal::from_message(it) == Some(Refusal::Compacted))
+        {
+            return None;
+        }
         let first_revision = events::first_revision(&request, reply.revision);
         let keys = log.states_during(call.interval()).last()?.model.keys();
         Some(Watch {
@@ -156,18 +168,18 @@ impl<'l, 'h> Watch<'l, 'h> {
         Some((cause, objection, None))
     }
 
-    fn check_end(&self) -> Option<WrongWatch> {
+    fn check_end(&self, may_lag: bool) -> Option<WrongWatch> {
         let objection = match &self.watched.ended {
             Some(ended) => {
                 let next = events::next_revision(self.first_revision, &self.watched.changes);
                 if Refusal::from_message(ended) == Some(Refusal::Compacted)
                     && next < self.keys.compacted()
                 {
-                    let objection =
-                        "was cancelled as compacted, although it had no event to catch up on";
-                    return self
-                        .was_idle_before_compaction()
-                        .then(|| (causes::WATCH_END.into(), objection.to_owned(), None));
+                    return Some((
+                        causes::WATCH_END.into(),
+                        self.wrong_compaction(next, may_lag)?,
+                        None,
+                    ));
                 }
                 let ended = ended.escape_debug();
                 format!(
@@ -183,21 +195,53 @@ impl<'l, 'h> Watch<'l, 'h> {
         Some((causes::WATCH_END.into(), objection, None))
     }
 
-    /// Whether the watch had time to catch up before its start was compacted, and nothing can have made it fall behind.
-    fn was_idle_before_compaction(&self) -> bool {
+    /// Returns an objection to the end of a watch whose `next` revision was compacted.
+    fn wrong_compaction(&self, next: i64, may_lag: bool) -> Option<String> {
+        let states = (self.log).states_during(self.log.local_interval(self.call, self.call.member));
+        let is_current = |revision| {
+            states
+                .iter()
+                .any(|it| it.model.keys().compacted() == revision)
+        };
+        let own = self
+            .stream
+            .into_iter()
+            .flatten()
+            .filter(|it| it.watch_id == 0);
+        let mut reported = own.filter_map(|it| it.compact_revision);
+        match reported.find(|revision| *revision <= next || !is_current(*revision)) {
+            Some(revision) => Some(format!(
+                "was cancelled for the compaction at revision {revision}, which cannot have hit its next revision, {next}"
+            )),
+            None => (!may_lag).then(|| {
+                "was cancelled as compacted, although it had no event to catch up on".to_owned()
+            }),
+        }
+    }
+
+    /// Returns whether the watch can have been behind its member when its next revision was compacted, or `None` if the
+    /// history does not tell. It is behind after a start in the past, a snapshot, or `buffer` responses that wait.
+    fn may_have_lagged(&self, buffer: u64) -> Option<bool> {
         let (log, call) = (self.log, self.call);
-        let compaction = log
-            .entries()
-            .find(|(index, _)| log.states[*index].model.keys().compacted() > self.first_revision);
-        let times = log.stability.delivered_by(call.sent_us).zip(compaction);
-        self.expected.is_empty()
-            && log.stability.had_to_serve(call.sent_us, call)
-            && log
-                .members
-                .snapshots(call.member, call.interval())
-                .next()
-                .is_none()
-            && times.is_some_and(|(due_us, (_, entry))| due_us <= entry.at_us)
+        let next = events::next_revision(self.first_revision, &self.watched.changes);
+        let compacted = |index: usize| log.states[index].model.keys().compacted();
+        let (_, compaction) = log.entries().find(|(index, _)| compacted(*index) > next)?;
+        let (key, range_end) = (self.request.key, self.request.range_end);
+        let changes = self.keys.changes(key, range_end, self.first_revision);
+        // A batch of filtered events causes a pause, but no response.
+        let filtered = changes.len().saturating_sub(self.expected.len()) as u64;
+        let pauses_us = BATCH_PAUSE_US * (self.stream.map_or(0, streams::batches) + filtered);
+        let due_us = (log.stability).delivered_by(call.sent_us.saturating_add(pauses_us));
+        let is_old = self.first_revision <= self.reply.revision;
+        if is_old && due_us.is_none_or(|due_us| compaction.at_us < due_us)
+            || (log.members.snapshots(call.member, call.interval()).next()).is_some()
+        {
+            return Some(true);
+        }
+        // The events of cancelled twins are dropped unseen.
+        let waiting = self.stream.map_or(0, <[_]>::len) + 2 * self.expected.len();
+        let is_idle = self.expected.is_empty() && log.stability.had_to_serve(call.sent_us, call);
+        (is_idle || self.stream.is_some() && (waiting as u64) < buffer).then_some(false)
     }
 
     fn check_stream(&self) -> Option<WrongWatch> {

@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 
 impl Cluster {
     /// Adds `report` to the response of the last call.
-    fn reports(&mut self, report: Value) -> &mut Cluster {
+    pub(super) fn reports(&mut self, report: Value) -> &mut Cluster {
         let (call, cluster) = (self.calls, serde_json::from_value(report).unwrap());
         self.push(HistoryEventKind::Reported { call, cluster });
         self
     }
 
     #[track_caller]
-    fn finds_wrong(&self, detail: &str) {
+    pub(super) fn finds_wrong(&self, detail: &str) {
         match detail {
             "" => self.finds(""),
             _ => self.finds(&format!("members/wrong-response/{detail}")),
@@ -22,11 +22,11 @@ impl Cluster {
     }
 }
 
-fn add_learner(new: u64) -> Value {
+pub(super) fn add_learner(new: u64) -> Value {
     json!({"do": "member-add", "new": new, "learner": true})
 }
 
-fn with_learner() -> Cluster {
+pub(super) fn with_learner() -> Cluster {
     let mut cluster = Cluster::new();
     cluster.ok(&add_learner(3)).wait(1);
     cluster
@@ -68,9 +68,7 @@ fn rejection_of_a_membership_call_needs_its_reason() {
         (json!({"do": "move-leader", "to": 2}), Refusal::NotLeader, "rejected"),
     ];
     for (op, error, detail) in rows {
-        with_learner()
-            .refused(&op, ("FailedPrecondition", error.text()))
-            .finds_wrong(detail);
+        with_learner().rejected(&op, error).finds_wrong(detail);
     }
 }
 
@@ -205,7 +203,9 @@ fn forced_new_cluster_has_one_member_and_what_that_had_stored() {
         }
         (cluster.index, cluster.revision) = (index + kept, revision + kept.cast_signed());
         cluster.is_follower_lagging = true;
-        cluster.log_in().ok(&json!({"do": "member-list"}));
+        cluster
+            .log_in()
+            .call(&json!({"do": "member-list"}), &json!({"names": ["n1"]}));
         cluster.reports(json!({"voters": voters})).finds(signature);
     }
 }
@@ -229,10 +229,9 @@ fn update_needs_a_member_and_a_free_url_and_shows_in_the_list() {
             (Refusal::MemberKnown, taken),
             (Refusal::MemberNotFound, missing),
         ] {
-            let error = ("FailedPrecondition", error.text());
             cluster
                 .clone()
-                .refused(&update(of), error)
+                .rejected(&update(of), error)
                 .finds_wrong(detail);
         }
     }

@@ -2,16 +2,19 @@
 
 mod checkpoints;
 mod members;
+mod refusals;
 mod watches;
 
 use super::script::{ANONYMOUS, get, put};
 use crate::live::{RuleSet, check, is_known_signature};
+use crate::model::Refusal;
 use crate::record::operations::may_write;
 use crate::record::{
     ClusterTiming, CommittedEntry, Event, Header, History, HistoryEventKind, Op, Outcome,
     SimulatedEtcd,
 };
 use crate::report::causes::{ALL, DETAILS};
+use crate::rules::errors::codes::code_of;
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
 
@@ -39,7 +42,11 @@ impl Cluster {
     fn new() -> Cluster {
         let mut header = Header::new("test", 2);
         header.etcd = Some(SimulatedEtcd::new("", "", Vec::new()));
-        header.timing = Some(ClusterTiming::new(500, 1_000));
+        header.timing = Some(ClusterTiming {
+            timeouts_ms: Some((2_000, 2_000)),
+            watch_buffer: Some(128),
+            ..ClusterTiming::new(500, 1_000)
+        });
         header.tokens.ttl_ms = 10_000;
         let events = Vec::new();
         let mut cluster = Cluster {
@@ -167,6 +174,11 @@ impl Cluster {
         self
     }
 
+    /// Rejects `op` with `error` and its proper code.
+    fn rejected(&mut self, op: &Value, error: Refusal) -> &mut Cluster {
+        self.refused(op, (code_of(error), error.text()))
+    }
+
     /// Asserts that the history has exactly the finding `signature`, or is `ok` if that is empty.
     #[track_caller]
     fn finds(&self, signature: &str) {
@@ -276,7 +288,8 @@ fn error_that_a_healthy_voter_has_no_reason_for_is_wrong() {
     ];
     for (op, message, kind) in rows {
         let mut cluster = with_lease();
-        cluster.refused(&op, ("FailedPrecondition", message));
+        let code = Refusal::from_message(message).map_or("FailedPrecondition", code_of);
+        cluster.refused(&op, (code, message));
         cluster.finds(&format!("call/wrong-error/{kind}"));
     }
 }
@@ -536,6 +549,31 @@ fn manual_lists_every_signature_and_detail() {
         "",
     ];
     assert!(!misspelt.into_iter().any(is_known_signature));
+}
+
+#[test]
+fn order_of_ties_does_not_make_a_read_look_revoked() {
+    let mut cluster = Cluster::new();
+    let keys = Vec::from_iter((10..23).map(|number| format!("t{number}")));
+    let pairs = keys.iter().rev().zip((3..16).rev()).map(|(key, at)| {
+        json!({"key": key, "value": "1", "create_revision": at, "mod_revision": at, "version": 1})
+    });
+    let reply = json!({"kvs": Vec::from_iter(pairs), "count": 13, "names": vec!["lease 0"; 13]});
+    for key in &keys {
+        cluster.ok(&put(key, "1"));
+    }
+    cluster.ok(&json!({"do": "user-add", "user": "alice", "password": "p"}));
+    cluster.ok(&json!({"do": "grant-role", "user": "alice", "role": ROOT}));
+    let alice = cluster
+        .ok(&json!({"do": "login", "user": "alice", "password": "p"}))
+        .calls;
+    let root = cluster.token.replace(alice);
+    let read = cluster.send(
+        &json!({"do": "get-with", "key": "t", "range_end": "u", "options": {"sort_by": "version"}}),
+    );
+    cluster.token = root;
+    cluster.ok(&json!({"do": "revoke-role", "user": "alice", "role": ROOT}));
+    cluster.answer(read, &reply).finds("");
 }
 
 #[test]
