@@ -57,6 +57,17 @@ impl MirrorSession<'_, '_> {
         }
     }
 
+    /// Follows the source. If it has compacted the compared revision already, the next comparison builds on the last one.
+    /// A full one could again take longer than the source keeps its history.
+    pub(super) async fn follow_comparison(&mut self) -> Result<(), MirrorError> {
+        let (compared, revision) = (std::mem::take(&mut self.state.compared), self.copied);
+        let followed = self.follow().await;
+        if matches!(followed, Err(MirrorError::Compacted)) && self.copied == revision {
+            self.state.compared = compared;
+        }
+        followed
+    }
+
     /// Like [`Self::compare_with_newest`], after the source has compacted a revision that the mirror needed.
     pub(super) async fn compare_after_compaction(&mut self) -> Result<(), MirrorError> {
         let interruptions = &mut self.state.compared.interruptions;
@@ -116,7 +127,7 @@ impl MirrorSession<'_, '_> {
         }
         self.state.leases.retain_keys(&pass.leases.keys);
         self.state.leases.complete = true;
-        self.state.compared = ComparedPart::default();
+        self.state.compared.finish(position.revision);
         Ok(())
     }
 

@@ -34,6 +34,12 @@ impl ComparedPart {
         }
     }
 
+    /// Records that all keys have been compared at `revision`, and all differences copied.
+    pub(super) fn finish(&mut self, revision: i64) {
+        self.revision = revision;
+        self.unapplied.clear();
+    }
+
     /// Returns the first key after the part, unless the part is empty or was compared after `revision`.
     pub(super) fn end(&self, revision: i64) -> Option<Bytes> {
         (!self.last.is_empty() && self.revision <= revision)

@@ -113,7 +113,7 @@ impl Mirror {
         let mut copied = session.resume().await;
         loop {
             let followed = match copied {
-                Ok(()) => session.follow().await,
+                Ok(()) => session.follow_comparison().await,
                 Err(error) => Err(error),
             };
             copied = match followed {

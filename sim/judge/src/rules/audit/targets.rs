@@ -48,7 +48,7 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::Compact { .. } => ("Compact", Writes),
         Op::MoveLeader { .. } => ("MoveLeader", Writes),
         Op::Defragment {} => ("Defragment", Writes),
-        Op::Downgrade {} => ("Downgrade", Writes),
+        Op::Downgrade {} => ("Downgrade", Reads),
         Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => ("Alarm", Writes),
         Op::Alarms {} => ("Alarm", Reads),
         Op::Leases {} => ("LeaseLeases", Reads),
