@@ -85,7 +85,7 @@ const DISKS: [(u64, GeneratedFaultKind); 6] = [
     (2, GeneratedFaultKind::DiskSlow),
     // Few plans can afford to lose a member, and each only once.
     (12, GeneratedFaultKind::DiskRot),
-    (4, GeneratedFaultKind::DiskLoss),
+    (12, GeneratedFaultKind::DiskLoss),
 ];
 
 const CLOCKS: [(u64, GeneratedFaultKind); 2] = [
