@@ -16,8 +16,8 @@ fn main() -> io::Result<()> {
     let set = |variable: &str| env::var_os(variable).is_some();
     let is_optimised = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let count = OTHER_FOLDERS.len();
-    let mut lists = format!("const OTHER_FOLDERS: [&str; {count}] = {OTHER_FOLDERS:?};\n");
+    let (count, names) = (OTHER_FOLDERS.len(), OTHER_FOLDERS.join("\", \""));
+    let mut lists = format!("const OTHER_FOLDERS: [&str; {count}] = [\"{names}\"];\n");
     let others = OTHER_FOLDERS.map(|it| {
         (
             format!("BUILT_IN_{}", it.to_uppercase()),

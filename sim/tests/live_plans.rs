@@ -5,7 +5,6 @@
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::live::{Report, RuleSet, check};
-use gatehouse_judge::operations::leaf_ops;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, SimulatedEtcd};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz::{
@@ -49,7 +48,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
         let mut plan = etcd_plan(FuzzProfile::Jwt, seed);
         // Without etcd's log, the checker cannot decide calls with options.
         for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
-            if leaf_ops(&step.op).any(Op::has_options) {
+            if step.op.has_options() {
                 (step.op, step.when.at_revision, step.when.in_flight) =
                     (Op::AuthStatus {}, None, None);
             }
@@ -63,7 +62,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
             .contains(&"token/invalid-accepted/kv/jwt/expired")
     };
     // The first seed currently exposes the bug.
-    let seed = (34..=250).find(is_detected).unwrap();
+    let seed = (90..=300).find(is_detected).unwrap();
     let report = check(seed, None);
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }

@@ -173,17 +173,9 @@ fn run_command_exits_1_if_the_planted_bug_is_not_detected() {
 #[test]
 fn bugs_command_prints_one_line_per_bug_variant() {
     let report = tempfile::tempdir().unwrap();
-    let output = simulate(
-        report.path(),
-        &[
-            "bugs",
-            "authn-changepw-toctou",
-            "--seeds",
-            size::thorough("1", "1..8"),
-            "--format",
-            "json",
-        ],
-    );
+    let seeds = size::thorough("1", "1..8");
+    let line = format!("bugs authn-changepw-toctou --seeds {seeds} --format json");
+    let output = reports::run_line(report.path(), &line);
     assert_eq!(output.status.code(), Some(0));
     let lines = json_lines(&output);
     assert_eq!(lines.len(), 3);
@@ -299,20 +291,6 @@ fn invalid_input_exits_2_with_an_error_message() {
     ];
     for (arguments, reason) in rows {
         assert_rejected(report.path(), arguments, reason);
-    }
-}
-
-#[test]
-fn error_in_a_fault_names_its_field() {
-    let report = tempfile::tempdir().unwrap();
-    for (fields, reason) in [
-        ("kind = 'kil'", "\nkind: unknown variant"),
-        ("kind = 'kill'\nmember = true", "\nmember: "),
-        ("kind = 'heal'\nat_ms = 'soon'", "\nat_ms: "),
-    ] {
-        let fault = format!("[[fault]]\n{fields}");
-        let plan = plan_results::write_put_plan(report.path(), "wrong", "ok", &fault);
-        assert_rejected(report.path(), &["run", &plan], reason);
     }
 }
 

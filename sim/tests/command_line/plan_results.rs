@@ -1,6 +1,6 @@
 //! Tests that the simulator reports every plan that failed, missed its planted bug or lacked a fault.
 
-use super::{command, json_lines, simulate, stdout};
+use super::{assert_rejected, command, json_lines, simulate, stdout};
 use std::path::Path;
 
 /// Writes a plan of one put that is expected to end as `expect`, with the further `fields`. Returns its path.
@@ -109,4 +109,18 @@ fn path_of_a_scenario_works_without_the_folder_of_its_topic() {
     let run = simulate(report.path(), &arguments);
     assert_eq!(run.status.code(), Some(0), "{run:?}");
     assert_eq!(json_lines(&run)[0]["scenario"], "single-member");
+}
+
+#[test]
+fn error_in_a_fault_names_its_field() {
+    let report = tempfile::tempdir().unwrap();
+    for (fields, reason) in [
+        ("kind = 'kil'", "\nkind: unknown variant"),
+        ("kind = 'kill'\nmember = true", "\nmember: "),
+        ("kind = 'heal'\nat_ms = 'soon'", "\nat_ms: "),
+    ] {
+        let fault = format!("[[fault]]\n{fields}");
+        let plan = write_put_plan(report.path(), "wrong", "ok", &fault);
+        assert_rejected(report.path(), &["run", &plan], reason);
+    }
 }

@@ -270,7 +270,7 @@ fn generated_plans_find_a_read_that_checks_one_view_and_serves_another() {
 #[test]
 fn generated_plans_find_a_lease_that_ends_between_two_reads() {
     let revokes = |op: &Op| matches!(op, Op::LeaseRevoke { .. });
-    assert!(seed_that_shows(Bug::LeaseTimeRacesRevoke, 701, revokes).is_some());
+    assert!(seed_that_shows(Bug::LeaseTimeRacesRevoke, 727, revokes).is_some());
 }
 
 #[test]

@@ -157,9 +157,10 @@ impl Generator {
         }
     }
 
-    /// Usually lets another client write a key of `call` while it is open, if it is a watch. `call` must be sent next.
+    /// Usually lets another client write a key of `call` while it is open, if it is a simulated watch. `call` must be sent next.
     pub(super) fn write_during(&mut self, call: &mut Call) -> Option<()> {
-        let watch = call.step.op.as_watch()?;
+        let watch = call.step.op.as_watch();
+        let watch = watch.filter(|_| self.target.has(Feature::Simulation))?;
         let range = KeyRange::new(watch.key, watch.range_end);
         let keys = Vec::from_iter(KEYS.into_iter().filter(|key| range.contains(key)));
         let is_useful = self.model.allows(&call.user, &call.step.op);
@@ -292,7 +293,7 @@ impl Generator {
     }
 
     fn watch(&mut self) -> Op {
-        if self.rng.chance(0.1) {
+        if self.rng.chance(0.15) {
             (self.requests.keys, self.requests.ranges) = (vec![QUIET_KEY], vec![(QUIET_KEY, "c")]);
         }
         match self.requests.watch(1, &mut self.rng) {
@@ -452,7 +453,7 @@ impl Generator {
                 self.leave_unread(step);
             }
         }
-        if self.rng.chance(self.mix.extreme_share) {
+        if self.mix.extreme_share > 0.0 && self.rng.chance(self.mix.extreme_share) {
             set_extreme_argument(&mut step.op, &mut self.rng);
         } else if sender == Sender::Main {
             self.make_revision_relative(step);
@@ -483,7 +484,7 @@ impl Generator {
         }
     }
 
-    /// Lets the client fill in most revisions, because it knows them better than the model.
+    /// Lets the client fill in most revisions, because it knows them better than the model. A few are far off.
     fn make_revision_relative(&mut self, step: &mut PlanStep) {
         let revision = match &step.op {
             Op::Compact { revision } | Op::HashKvAt { revision } => *revision,
@@ -508,9 +509,11 @@ impl Generator {
                 revision - self.model.compacted,
                 revision - self.model.revision,
             );
-            let is_near_compaction = self.model.compacted > 0 && ahead.abs() < back.abs();
-            step.when.at_revision = Some(match is_near_compaction {
-                true => Compacted(ahead),
+            step.when.at_revision = Some(match self.rng.chance(0.03) {
+                true => Latest(
+                    self.rng.logarithmic(1, 1 << 62).cast_signed() * self.rng.one_of(&[-1, 1]),
+                ),
+                false if self.model.compacted > 0 && ahead.abs() < back.abs() => Compacted(ahead),
                 false => Latest(back),
             });
         }

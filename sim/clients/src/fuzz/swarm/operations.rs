@@ -80,6 +80,9 @@ impl Generator {
 
     /// Changes the members a few times. Only a restart shows whether they have stored each change.
     pub(super) fn reconfigure(&mut self) {
+        if !self.target.has(Feature::Simulation) {
+            return self.change_membership();
+        }
         for _ in 0..self.rng.one_of(&[1, 1, 2, 3]) {
             self.change_membership();
         }

@@ -136,7 +136,10 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         lease_share: f64::from(topics.contains(&Topic::Leases)) * rng.one_of(&[0.3, 0.7]),
         denied_share: rng.one_of(&[0.05, 0.3, 0.6]),
         batch_share: rng.one_of(&[0.0, 0.0, 0.05, 0.3]),
-        extreme_share: f64::from(is_simulated) * rng.one_of(&[0.0, 0.02, 0.02, 0.15]),
+        extreme_share: match is_simulated {
+            true => rng.one_of(&[0.0, 0.02, 0.02, 0.15]),
+            false => 0.0,
+        },
         copies: copies(target, plan, has_stalls),
         is_eager: rng.chance(if target == Target::Etcd { 0.15 } else { 0.6 }),
         forces,
