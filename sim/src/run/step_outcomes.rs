@@ -4,7 +4,7 @@
 //! `explore` has chosen its schedule. The checker's properties apply in either case.
 
 use super::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep};
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, TIMEOUT_MS};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
@@ -231,6 +231,10 @@ impl StepOutcome<'_> {
             None => "was skipped".to_owned(),
             Some(Outcome::Ok(_)) => "lost its stream".to_owned(),
             Some(Outcome::Refused { message, .. }) => format!("was refused: {message}"),
+            Some(Outcome::Unknown { code, message }) if code == "DeadlineExceeded" => {
+                let timeout_ms = self.step.when.timeout_ms.unwrap_or(TIMEOUT_MS);
+                format!("has an unknown outcome: {message} (timeout_ms = {timeout_ms})")
+            }
             Some(Outcome::Unknown { message, .. }) => format!("has an unknown outcome: {message}"),
         }
     }

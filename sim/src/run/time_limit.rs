@@ -14,6 +14,9 @@ pub(super) const SENTENCE: &str = "the run did not finish";
 pub(super) fn finding(plan: &Plan, delayed: Duration) -> RunFinding {
     let limit = plan.limit_ms;
     let sentence = format!("{SENTENCE} within {limit} ms of virtual time (limit_ms)");
+    if let Some(problem) = plan.unsuitable_setting() {
+        return RunFinding::undecided(Property::P17, format!("{sentence}; {problem}"));
+    }
     let needed =
         Duration::from_millis(needed_ms(plan, delayed)) + LivenessCheckTimeouts::of(plan).service;
     if needed < Duration::from_millis(limit) {
@@ -34,10 +37,7 @@ fn needed_ms(plan: &Plan, delayed: Duration) -> u64 {
         length => length.map_or(0, |it| it.high) + limits.recovery_ms,
     });
     let disturbed_ms = faults.sum::<u64>() + u64::try_from(delayed.as_millis()).unwrap_or(0);
-    let answered_ms = match plan.unsuitable_setting() {
-        Some(_) => plan.limit_ms,
-        None => chain_ms(plan, limits.response_ms) + disturbed_ms,
-    };
+    let answered_ms = chain_ms(plan, limits.response_ms) + disturbed_ms;
     // Without retries, a call ends at its timeout, however long a fault lasts.
     let clients_ms = match plan.clients.iter().any(|it| it.retry) {
         true => answered_ms,

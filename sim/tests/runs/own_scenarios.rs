@@ -174,6 +174,26 @@ fn expectation_is_not_enforced_after_a_failed_step() {
 }
 
 #[test]
+fn lost_answer_is_undecided_if_the_disks_are_too_slow_for_the_election_timeout() {
+    for (sync_ms, kind) in [(244, VerdictKind::Violation), (245, VerdictKind::Undecided)] {
+        let plan = format!(
+            "version = 1\nname = 'p'\nbug = 'unanswered-read/a'\ncluster.sync_ms = [1, {sync_ms}]\n[[client]]\nname = 'c'\n\
+             steps = [{{ do = 'get', key = 'missing', timeout_ms = 60000 }}]"
+        );
+        assert_eq!(verdict(&run_plan(&plan, false)), (kind, Some("P22")));
+    }
+}
+
+#[test]
+fn plan_that_destroys_its_quorum_is_undecided() {
+    let plan = "version = 1\nname = 'p'\nfault = [{ kind = 'disk-loss', member = 2, wait_for = 'removal' }]
+        client = [{ name = 'c', steps = [{ do = 'member-remove', old = 3, after_ms = 6000, label = 'removal' }, { do = 'get', key = 'k', after_ms = 9 }] }]";
+    let verdict = run_plan(plan, false).verdict;
+    assert_eq!(verdict.kind, VerdictKind::Undecided, "{verdict}");
+    assert!(verdict.sentence.contains("1 of 2 voters"), "{verdict}");
+}
+
+#[test]
 fn mistake_in_the_plan_is_undecided_and_names_its_field() {
     let root = "user = \"root\"\npassword = \"root-1\"";
     for (old, new, field) in [

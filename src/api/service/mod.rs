@@ -39,7 +39,7 @@ use crate::planted::{Bug, any_planted, planted};
 use crate::platform::{
     BackgroundPool, Clock, TrafficCounters, WarningRateLimiter, WatchChannelReceiver,
 };
-use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
+use crate::state::{ApplyError, ApplyResponse, Caller, Command, MemberOp, Op};
 use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
@@ -340,7 +340,9 @@ impl Api {
 /// Returns the error with which `view` denies `op`, if `caller` is anonymous, is no user, or has a revoked credential.
 /// A membership change is checked for any caller: the log admits one at a time, so denied ones would delay those of `root`.
 fn early_denial(view: &ReadView, caller: &Caller, op: &Op) -> Option<ApplyError> {
-    if view.state.has_valid_identity(caller) && !matches!(op, Op::Member(_)) {
+    let takes_turn = matches!(op, Op::Member(op) if !matches!(op, MemberOp::Alarm(_)));
+    if view.state.has_valid_identity(caller) && (!takes_turn || planted(Bug::MaintenanceUnguardedB))
+    {
         return None;
     }
     view.state.permit(caller, op).err()

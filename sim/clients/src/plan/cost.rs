@@ -199,20 +199,25 @@ impl Plan {
         let round_trip_ms = self.network.latency_ms.low + self.network.latency_ms.high;
         let (election_ms, sync_ms) = (self.cluster.election_ms, self.sync_ms());
         let short = "the plan's election timeout (election_ms) is too short for";
+        let advice = format!("set it to {} or more", self.suitable_election_ms());
         // `docs/running.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
         if 2 * round_trip_ms > election_ms {
-            return Some(format!("{short} network round trips of {round_trip_ms} ms"));
+            return Some(format!(
+                "{short} network round trips of {round_trip_ms} ms; {advice}"
+            ));
         }
         // "Set `--election-timeout` to at least five round trips between members plus four disk syncs"
         if 2 * round_trip_ms + 4 * sync_ms > election_ms {
             return Some(format!(
-                "{short} its network with disk syncs of {sync_ms} ms"
+                "{short} its network with disk syncs of {sync_ms} ms; {advice}"
             ));
         }
         // "Heartbeats still get through during the transfer, as long as the network between the two members can carry at least
         // 1,600 bytes per heartbeat interval."
-        (!self.carries_heartbeats())
-            .then(|| "the plan's bandwidth_kbit is too low for its heartbeat_ms".to_owned())
+        let least_kbit = BITS_PER_HEARTBEAT_MIN.div_ceil(self.cluster.heartbeat_ms.max(1));
+        (!self.carries_heartbeats()).then(|| {
+            format!("with the plan's heartbeat_ms, bandwidth_kbit must be {least_kbit} or more")
+        })
     }
 
     pub(super) fn carries_heartbeats(&self) -> bool {

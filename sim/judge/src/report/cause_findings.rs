@@ -5,7 +5,7 @@ use super::causes::{self, DetailedCause, ViolationCause, covers};
 use super::findings::{CheckFindings, ListedFinding};
 use super::tolerances::ToleratedServerBehaviour;
 use crate::finding::RunFinding;
-use crate::record::calls::Call;
+use crate::record::calls::{self, Call};
 use crate::record::{Failure, History, HistoryEventKind, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,14 +142,11 @@ impl CheckFindings {
             let roots = by_signature
                 .values()
                 .filter(|it| covers(root.signature, &it.signature));
-            let first = roots
-                .map(|it| it.verdict.calls.iter().max())
-                .min()
-                .flatten();
+            let first = roots.map(|it| first_affected(history, it)).min().flatten();
             // Without the committed log, the calls of a finding do not tell when the store went wrong.
             let first = first.filter(|_| history.header.etcd.is_some());
             let earlier = first
-                .map(|call| returned_before(history, *call))
+                .map(|call| returned_before(history, call))
                 .unwrap_or_default();
             by_signature.retain(|signature, finding| {
                 let calls = &finding.verdict.calls;
@@ -196,6 +193,16 @@ fn worst_by_signature(list: Vec<ListedFinding>) -> BTreeMap<String, Finding> {
         }
     }
     worst
+}
+
+/// Returns the call from which the store of `finding` was wrong: the write that was wrongly applied, or else its last call.
+fn first_affected(history: &History, finding: &Finding) -> Option<u64> {
+    let mut numbers = finding.verdict.calls.iter().copied();
+    if !covers(causes::REJECTED_WRITE_APPLIED.signature, &finding.signature) {
+        return numbers.max();
+    }
+    let calls = calls::read(history);
+    numbers.find(|number| calls.get(number).is_some_and(|it| it.op.is_data()))
 }
 
 /// Returns the calls that had returned when the call `number` was sent.

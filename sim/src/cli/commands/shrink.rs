@@ -42,6 +42,9 @@ pub(crate) struct MinimisationSummary {
     sentence: String,
     #[serde(skip)]
     history: Option<PathBuf>,
+    /// The number of the failing step of a sequence, before and after.
+    #[serde(skip)]
+    sequence_steps: Option<(usize, usize)>,
 }
 
 pub(crate) enum MinimisationOutcome {
@@ -130,7 +133,9 @@ pub(crate) fn shrink_and_save(
         // The page of the history then shows and names this plan.
         write_plan(history, &smaller)?;
     }
+    let failed_step = |run: &FinishedRun| run.failed_step().map(|step| step.number);
     Ok(MinimisationOutcome::Stored(MinimisationSummary {
+        sequence_steps: failed_step(failed).zip(failed_step(&run)),
         scenario: run.scenario,
         seed: run.seed,
         verdict: run.verdict.kind,
@@ -187,9 +192,12 @@ pub(crate) fn not_reproduced_message(name: &str, plan_file: &Path) -> String {
 impl MinimisationSummary {
     pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
         // The clients of a plan with [mirror] or [greedy] have no steps.
-        let reduced = match self.steps {
-            0 => "reduced to".to_owned(),
-            steps => format!("{steps} steps reduced to {} steps and", self.shrunk_ops),
+        let reduced = match (self.sequence_steps, self.steps) {
+            (Some((before, after)), _) => {
+                format!("a sequence of {before} steps reduced to {after} steps and")
+            }
+            (None, 0) => "reduced to".to_owned(),
+            (None, steps) => format!("{steps} steps reduced to {} steps and", self.shrunk_ops),
         };
         format!(
             "{}: {reduced} {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",

@@ -116,7 +116,6 @@ impl Deadlines {
                 .chain(blocked.iter().map(|it| (it, true)));
             all.map(move |(period, is_injected)| recovered(member, period, is_injected))
                 .chain(recovering.iter())
-                .chain(limits.may_lack_leader.then_some((0, u64::MAX)))
         };
         let deadline = |unstable, action, margin_ms| Deadline {
             unstable,

@@ -63,6 +63,11 @@ pub(crate) fn check(
             Ok(is_judged) => coverage.count(rule, is_judged),
             Err(problem) => {
                 let ms = end_us.saturating_sub(call.sent_us) / 1_000;
+                if limits.may_lack_leader {
+                    let advice = "the plan's election_ms or heartbeat_ms is too short for its network and disks";
+                    let sentence = format!("{call} {problem} after {ms} ms; {advice}");
+                    return Some(RunFinding::undecided(Property::P22, sentence));
+                }
                 let sentence = format!(
                     "{call} {problem} after {ms} ms, although no fault could cause that [P22]"
                 );

@@ -156,7 +156,7 @@ impl WatchChecker {
             let call = pass.evidence.run.call(watch.call);
             let found = watched(call).and_then(|watched| {
                 let has_other_cause = self.is_behind_compaction(pass, call, watched)
-                    || self.is_ended_by_twin(pass, call);
+                    || watched.ended.is_some() && self.is_ended_by_other_watch(pass, call);
                 let end = watch.check_end(pass, call, watched, has_other_cause);
                 let changes = || check_changes(pass, call, watched, is_complete);
                 let missed = || {
@@ -208,14 +208,30 @@ impl WatchChecker {
 }
 
 impl WatchChecker {
-    /// Whether a twin gave the member cause to end the stream of `call` as it did. `docs/auth.md`: "If a new login may cure
+    /// Whether another watch on the stream of `call` gave the member cause to end it as it did. `docs/auth.md`: "If a new login may cure
     /// the cause, the whole stream fails".
-    fn is_ended_by_twin(&self, pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
+    fn is_ended_by_other_watch(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+    ) -> bool {
         let reached = pass.evidence.applied_indices.max_during(call);
-        let twins = self
-            .open
-            .iter()
-            .filter(|it| it.is_twin && it.call == call.number);
+        // A kept stream can still have the watch of the client's previous call, whose cancellation is on its way.
+        let earlier = pass
+            .evidence
+            .run
+            .calls
+            .values()
+            .take_while(|it| it.number < call.number);
+        let stream = (call.client, call.member, call.token);
+        let previous = earlier
+            .filter(|it| it.op.is_watch() && (it.client, it.member, it.token) == stream)
+            .last()
+            .filter(|it| it.has_left_watch());
+        let twins = self.open.iter().filter(|it| match it.is_twin {
+            true => it.call == call.number,
+            false => previous.is_some_and(|previous| previous.number == it.call),
+        });
         twins.filter_map(|twin| twin.lost).any(|lost| {
             matches!(lost.refusal, Refusal::UserEmpty | Refusal::InvalidToken)
                 && lost.index <= reached
@@ -229,7 +245,7 @@ impl WatchChecker {
             if let Some((end, Outcome::Unknown { message, .. })) = call.returned()
                 && message == AUTH_WAS_ENABLED
                 && pass.evidence.applied_indices.max_during(call) < pass.stop_index
-                && !self.is_ended_by_twin(pass, call)
+                && !self.is_ended_by_other_watch(pass, call)
             {
                 let name = describe::call(call);
                 let sentence =
