@@ -154,7 +154,7 @@ fn every_target_draws_every_call_option_fault_and_setting_that_it_supports() {
     let language = language();
     assert!(language.len() > 250, "{language:?}");
     let simulated = |generate: fn(FuzzProfile, u64) -> Plan, profiles: &[FuzzProfile]| {
-        let plans = (profiles.iter()).flat_map(|it| (1..=250).map(|seed| generate(*it, seed)));
+        let plans = (profiles.iter()).flat_map(|it| (1..=350).map(|seed| generate(*it, seed)));
         Vec::from_iter(plans)
     };
     let real = |usage| (Target::Cluster(usage), live_plans(usage).to_vec());

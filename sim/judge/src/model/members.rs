@@ -95,6 +95,8 @@ impl Membership {
         self.second_urls.perform(op);
         match op {
             Op::MemberAdd { new, learner } => {
+                // A machine that was removed returns with a new ID.
+                self.removed.remove(new);
                 self.added.insert(*new);
                 if self.no_space.remove(new).is_some() {
                     self.no_space_before_join.insert(*new);

@@ -42,6 +42,8 @@ pub(super) struct RevocableBackup {
     pub(super) index: u64,
     /// From [`follow_denials`], called before the backup was taken.
     pub(super) denials: Arc<AuthChangeSubscription>,
+    /// Whether the call had a token. An anonymous caller's was ignored, because auth was off.
+    pub(super) has_token: bool,
     pub(super) key_removal: JwtKeyRemovalSignal,
 }
 
@@ -166,9 +168,12 @@ async fn wait_for_denial(
         call: call_id,
         index: state.meta().applied_index,
     });
-    let error = check_running_backup(&state, &backup.caller).err();
-    // If the state allows the backup, its key was removed.
-    let error = error.unwrap_or(ApplyError::InvalidAuthToken);
+    let error = match check_running_backup(&state, &backup.caller) {
+        Err(ApplyError::UserEmpty) if backup.has_token => ApplyError::InvalidAuthToken,
+        Err(error) => error,
+        // The key was removed.
+        Ok(()) => ApplyError::InvalidAuthToken,
+    };
     audit.deny_stream(&error, &state);
     error.into()
 }

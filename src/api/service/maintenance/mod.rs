@@ -213,6 +213,7 @@ impl Api {
             caller,
             index: state.meta().applied_index,
             denials,
+            has_token: call.token().is_some(),
             key_removal: call.token_validity().unwrap_or_default().into_key_removal(),
         });
         // The stream's task may record a denial at once, which must follow this record.

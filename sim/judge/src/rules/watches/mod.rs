@@ -12,4 +12,5 @@ pub(crate) mod etcd_delivery;
 mod events;
 pub(super) mod old_compactions;
 mod options;
+mod responses;
 mod streams;
