@@ -135,6 +135,24 @@ fn check_can_explain(run: &FinishedRun, name: &str) -> Result<(), CommandError> 
     Ok(())
 }
 
+fn print_sequence(out: &mut impl Write, run: &FinishedRun) -> io::Result<()> {
+    writeln!(
+        out,
+        "the seed alone decides the steps of a sequence, not the plan's calls and faults"
+    )?;
+    for line in &run.verdict.explanation {
+        writeln!(out, "    {line}")?;
+    }
+    if let Some(step) = run.failed_step() {
+        writeln!(
+            out,
+            "step {} begins at {}; `shrink` looks for a seed that needs fewer",
+            step.number, step.source
+        )?;
+    }
+    Ok(())
+}
+
 fn print_explanation(
     out: &mut impl Write,
     run: &FinishedRun,
@@ -142,20 +160,7 @@ fn print_explanation(
     replay: &str,
 ) -> io::Result<()> {
     if run.verdict.property.as_deref() == Some(SEQUENCES) {
-        writeln!(
-            out,
-            "the seed alone decides the steps of a sequence, not the plan's calls and faults"
-        )?;
-        for line in &run.verdict.explanation {
-            writeln!(out, "    {line}")?;
-        }
-        if let Some(step) = run.failed_step() {
-            writeln!(
-                out,
-                "step {} begins at {}; `shrink` looks for a seed that needs fewer",
-                step.number, step.source
-            )?;
-        }
+        print_sequence(out, run)?;
     }
     if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
