@@ -63,6 +63,12 @@ impl EndedRangeStream {
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
     ) -> bool {
+        // After its read, an Observe call creates a watch, which is checked like a new call.
+        if matches!(call.op, Op::Observe { .. })
+            && pass.model.read(call.caller(), call.op).err() == Some(self.error)
+        {
+            return true;
+        }
         match pass.model.check_watch(&self.caller, call.op) {
             Ok(()) => {
                 self.error == Refusal::Compacted && self.revision < pass.model.keys().compacted()
