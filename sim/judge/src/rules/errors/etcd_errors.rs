@@ -57,10 +57,20 @@ pub(super) fn is_failure(call: &Call<'_>) -> bool {
             }
             // The errors of locks and elections, and of malformed requests, are answers.
             Some(Outcome::Unknown { code, message }) => {
-                code != "Unknown" || !is_inconclusive(call.op, code, message)
+                code != "Unknown"
+                    || !is_inconclusive(call.op, code, message) && !is_denied_wait(call.op, message)
             }
             _ => false,
         }
+}
+
+/// Whether the member has denied the watch on which a Lock or Campaign call waits. It passes that error on with its code as
+/// text.
+fn is_denied_wait(op: &Op, message: &str) -> bool {
+    let error = message
+        .split_once(" desc = ")
+        .and_then(|(_, text)| Refusal::from_message(text));
+    matches!(op, Op::Lock { .. } | Op::Campaign { .. }) && error.is_some_and(is_denial)
 }
 
 /// Returns whether `call` can get its error, or `None` if the history does not tell. The errors that the model gives for

@@ -328,3 +328,16 @@ fn member_may_reset_a_waiting_call_at_its_deadline() {
             .finds(signature);
     }
 }
+
+#[test]
+fn denial_of_the_watch_of_a_lock_call_is_an_answer() {
+    for (error, signature) in [
+        ("permission denied", ""),
+        ("no leader", "call/unanswered/lock"),
+    ] {
+        let mut cluster = with_lease();
+        let call = cluster.send(&json!({"do": "lock", "name": "l", "lease": 1}));
+        let message = format!("rpc error: code = PermissionDenied desc = etcdserver: {error}");
+        cluster.fail(call, ("Unknown", &message)).finds(signature);
+    }
+}
