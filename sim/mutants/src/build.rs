@@ -181,6 +181,8 @@ fn compile(
         .args(recipe.arguments.split(' '))
         .arg("--target-dir")
         .arg(target)
+        // The copy of this script is not executable, and only tests need it.
+        .env("RUSTC_WORKSPACE_WRAPPER", "")
         .current_dir(copy)
         .stderr(Stdio::inherit())
         .output()
