@@ -15,18 +15,15 @@ const TIMERS_MS: u64 = 1_000;
 /// Number of round trips that a call may take: the connection, the way to the leader, and the steps of a lock.
 const ROUND_TRIPS: u64 = 10;
 
-/// Probability below which a series of lost segments counts as impossible.
-const NEGLIGIBLE: f64 = 1e-8;
-
 /// etcd's default for [`EtcdLimit::WatchBuffer`].
 const WATCH_BUFFER: u64 = 128;
 
 pub(super) fn timing(plan: &Plan, etcd: &Etcd) -> ClusterTiming {
     // Each lost segment costs a round trip.
-    let losses = (1..100).take_while(|count| plan.network.loss.powi(*count) > NEGLIGIBLE);
+    let losses = plan.consecutive_losses();
     let mut timing = ClusterTiming::new(
         etcd.election_ms().unwrap_or(plan.cluster.election_ms),
-        TIMERS_MS + ROUND_TRIPS * (1 + losses.count() as u64) * plan.round_trip_ms(),
+        TIMERS_MS + ROUND_TRIPS * (1 + losses) * plan.round_trip_ms(),
     );
     let (limits, buffer) = (plan.time_limits(), plan.etcd.get(&EtcdLimit::WatchBuffer));
     timing.timeouts_ms = Some((limits.timeout_ms, limits.usual_timeout_ms));

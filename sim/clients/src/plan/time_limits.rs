@@ -92,10 +92,15 @@ impl Plan {
         limits
     }
 
+    /// Returns how often in a row the network can lose a segment.
+    pub fn consecutive_losses(&self) -> u64 {
+        let losses = (1..100).take_while(|count| self.network.loss.powi(*count) > NEGLIGIBLE);
+        losses.count() as u64
+    }
+
     /// Each lost segment costs a round trip, and so can each window of a response with all data.
     fn extra_round_trips(&self) -> u64 {
-        let losses = (1..100).take_while(|count| self.network.loss.powi(*count) > NEGLIGIBLE);
-        losses.count() as u64 + self.total_work().bytes / WINDOW_BYTES
+        self.consecutive_losses() + self.total_work().bytes / WINDOW_BYTES
     }
 
     /// Returns the time for which an entry can wait behind those of other calls, and of leases that expire together.

@@ -128,6 +128,11 @@ pub(crate) fn is_membership_change(op: &Op) -> bool {
     )
 }
 
+/// Whether `op` changes the members or the leader.
+pub(crate) fn is_about_members(op: &Op) -> bool {
+    is_membership_change(op) || matches!(op, Op::MoveLeader { .. })
+}
+
 /// Whether `op` can change the replicated state of etcd, which holds neither tokens nor the renewals of leases.
 pub fn may_write(op: &Op) -> bool {
     match op {

@@ -10,7 +10,7 @@ mod stability;
 mod state;
 
 pub(crate) use replay::{ReplayedEntry, is_same_result};
-pub(crate) use state::{ClusterState, is_about_members, is_served_by_learner};
+pub(crate) use state::{ClusterState, is_served_by_learner};
 
 use crate::facts::timeline::Timeline;
 use crate::model::call_outcomes::HistoryEventInterval;

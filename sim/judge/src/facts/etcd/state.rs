@@ -9,10 +9,6 @@ use crate::record::operations::{is_membership_change, leaf_ops};
 use crate::record::{CommittedEntry, Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) fn is_about_members(op: &Op) -> bool {
-    is_membership_change(op) || matches!(op, Op::MoveLeader { .. })
-}
-
 pub(crate) fn is_served_by_learner(op: &Op) -> bool {
     op.is_get() && op.is_local()
         || matches!(op, Op::Status {} | Op::Snapshot {} | Op::Health { .. })

@@ -6,9 +6,10 @@
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::Refusal;
+use crate::model::inconclusive_errors::UNHEALTHY;
 use crate::property::Property;
-use crate::record::operations::is_membership_change;
-use crate::record::{Op, Outcome};
+use crate::record::Outcome;
+use crate::record::operations::is_about_members;
 use crate::report::findings::CheckFindings;
 use std::ops::RangeInclusive;
 
@@ -62,9 +63,8 @@ fn cluster_error<'c>(call: &'c ClientCall<'_>) -> Option<&'c str> {
     else {
         return None;
     };
-    let is_change = is_membership_change(call.op) || matches!(call.op, Op::MoveLeader { .. });
-    let is_about_cluster = message == "etcdserver: unhealthy cluster"
+    let is_about_cluster = message == UNHEALTHY
         || Refusal::from_message(message)
             .is_some_and(|it| it == Refusal::LearnerLags || it.is_about_leadership());
-    (is_change && is_about_cluster).then_some(message)
+    (is_about_members(call.op) && is_about_cluster).then_some(message)
 }

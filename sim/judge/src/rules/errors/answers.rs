@@ -7,11 +7,11 @@ use crate::facts::timeline::{Timeline, events};
 use crate::finding::RunFinding;
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::{
-    AUTH_WAS_ENABLED, NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES,
+    AUTH_WAS_ENABLED, NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES, UNHEALTHY,
 };
 use crate::property::Property;
 use crate::record::calls::{Call, notes};
-use crate::record::operations::is_membership_change;
+use crate::record::operations::{is_about_members, is_membership_change};
 use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
@@ -236,20 +236,18 @@ impl<'h> AnswerChecker<'h> {
         else {
             return None;
         };
-        let is_about_members =
-            is_membership_change(call.op) || matches!(call.op, Op::MoveLeader { .. });
         let is_answer = match (message.as_str(), Refusal::from_message(message)) {
             (SESSION_EXPIRED | NOT_LEADER, _) => call.op.place().is_some(),
             (notes::V2_DELETION | notes::V2_NO_VALUE | notes::NO_LEADER_OBSERVED, _) => {
                 may_wait(call)
             }
             (AUTH_WAS_ENABLED | notes::EARLIER_RENEWAL_FAILED, _) => true,
-            ("etcdserver: unhealthy cluster", _) => is_about_members,
+            (UNHEALTHY, _) => is_about_members(call.op),
             (text, _) if text.contains(NOT_CAPABLE) => self.has_old_versions,
             (_, Some(Refusal::NoSpace)) => {
                 (self.has_alarms || self.limits.has_quota) && !call.op.is_get()
             }
-            (_, Some(error)) if error.is_about_members() => is_about_members,
+            (_, Some(error)) if error.is_about_members() => is_about_members(call.op),
             (_, Some(error)) => call.is_refused() || error == Refusal::TooManyTokens,
             (_, None) => call.is_refused() && !TRANSIENT_CODES.contains(&code.as_str()),
         };

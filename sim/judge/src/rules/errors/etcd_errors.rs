@@ -2,7 +2,7 @@
 
 use super::codes;
 use crate::facts::calls::call_facts::CallFacts;
-use crate::facts::etcd::{ClusterState, ReplayedLog, is_about_members, is_served_by_learner};
+use crate::facts::etcd::{ClusterState, ReplayedLog, is_served_by_learner};
 use crate::facts::requirements::CallAuthorisationCategory as Category;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::inconclusive_errors::{
@@ -10,7 +10,7 @@ use crate::model::inconclusive_errors::{
 };
 use crate::model::{Refusal, adds_data, may_have_defect};
 use crate::record::calls::Call;
-use crate::record::operations::is_membership_change;
+use crate::record::operations::{is_about_members, is_membership_change};
 use crate::record::{Op, Outcome, place_key};
 use crate::report::causes;
 use crate::report::coverage::Rule;

@@ -5,12 +5,12 @@
 
 use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::clocks::drift_bounds;
-use crate::facts::etcd::{ClusterState, ReplayedLog, is_about_members, is_served_by_learner};
+use crate::facts::etcd::{ClusterState, ReplayedLog, is_served_by_learner};
 use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::inconclusive_errors::UNHEALTHY;
 use crate::record::calls::Call;
-use crate::record::operations::is_membership_change;
+use crate::record::operations::{is_about_members, is_membership_change};
 use crate::record::{ClusterReport, Op, Outcome, ReportedStatus};
 use crate::report::causes;
 use crate::report::coverage::Rule;
