@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// Starts etcd, puts the key `k`, and kills etcd. The put is then only in etcd's write-ahead log, because etcd is
 /// configured to delay the commit to its database file.
@@ -179,7 +179,10 @@ fn member_directory_that_an_earlier_release_ignored_is_ignored_until_it_changes(
     let member = &mut cluster.members[0];
     let restored = prepare_two_stores(member);
     let [beside, last_start] = ["member", "member.last-start"].map(|it| member.data_dir.join(it));
+    // File times advance in ticks of up to 10 ms, and the member can order only steps in different ticks.
+    let wait_for_tick = || std::thread::sleep(Duration::from_millis(50));
     fs::remove_file(&last_start).unwrap();
+    wait_for_tick();
     fs::rename(&restored, &beside).unwrap();
     // `tar` and `cp -a` can set the time of the directory back.
     let data_dir = File::open(&member.data_dir).unwrap();
@@ -188,6 +191,7 @@ fn member_directory_that_an_earlier_release_ignored_is_ignored_until_it_changes(
 
     let journal = File::open(member.data_dir.join("member.journal")).unwrap();
     journal.set_modified(SystemTime::now()).unwrap();
+    wait_for_tick();
     for copy in ["first", "second"] {
         let original = member.data_dir.clone();
         member.data_dir.set_file_name(copy);
