@@ -558,6 +558,10 @@ bugs! {
     UnansweredReadA = "unanswered-read/a" [P22],
     /// A read that finds no key fails with `no leader`.
     UnansweredReadB = "unanswered-read/b" [P22],
+    /// A Defragment call is never answered.
+    UnansweredMaintenanceA = "unanswered-maintenance/a" [P22],
+    /// A Snapshot call is never answered.
+    UnansweredMaintenanceB = "unanswered-maintenance/b" [P22],
     /// An error that should have the gRPC code `NotFound` has `InvalidArgument`.
     WrongErrorCode = "wrong-error-code" [P1],
     /// A lease is granted for one second more than requested.

@@ -2,6 +2,7 @@
 
 use super::cost::ENTRY_OVERHEAD_BYTES;
 use super::{MirrorSpec, MovingClient, Plan, TIMEOUT_MS};
+use gatehouse::tuning;
 use gatehouse_judge::record::{Op, TimeLimits};
 use std::collections::BTreeMap;
 
@@ -37,6 +38,15 @@ const HASH_MS: u64 = 120;
 /// The initial flow-control window of HTTP/2.
 const WINDOW_BYTES: u64 = 64 << 10;
 
+/// Steps of a defragmentation that do not depend on the size of the store.
+const DEFRAGMENT_STEPS: u64 = 16;
+
+/// Passes of a defragmentation over the rows: those of a pending compaction, of the blob file and of the copy.
+const DEFRAGMENT_PASSES: u64 = 8;
+
+/// Rows and bytes of an empty store and its backup.
+const EMPTY_STORE: (u64, u64) = (16, 64 << 10);
+
 /// Probability below which a series of lost segments counts as impossible.
 const NEGLIGIBLE: f64 = 1e-8;
 
@@ -71,6 +81,7 @@ impl Plan {
         limits.response_ms = CONNECT_ROUND_TRIPS * trip_ms
             + 2 * limits.commit_ms
             + 2 * self.apply_ms(self.total_work());
+        limits.maintenance_ms = self.maintenance_ms(trip_ms, batch_ms);
         limits.copy_ms = self.mirror.as_ref().map_or(0, |mirror| {
             let transactions = (MovingClient::KEYS * mirror.clients.len() as u64)
                 .div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
@@ -124,6 +135,39 @@ impl Plan {
         rounds("inflight_appends") * (trip_ms + syncs_ms)
             + (rounds("events_per_wake") + rounds("apply_batch_bytes")) * syncs_ms
             + 2 * self.transfer_ms(work)
+    }
+
+    /// Returns the time for defragmenting or downloading all data. Each step can wait for a batch.
+    fn maintenance_ms(&self, trip_ms: u64, batch_ms: u64) -> Option<u64> {
+        if self.mirror.is_some() || self.greedy.is_some() {
+            return None;
+        }
+        let mut work = self.total_work();
+        work.rows += EMPTY_STORE.0;
+        let steps = |limit: &str| {
+            let tunable = tuning::ALL.iter().find(|it| it.name == limit);
+            let tunable = tunable.expect("the limit is a tuning value");
+            let at_once = *self.tuning.get(limit).unwrap_or(&tunable.default) as u64;
+            let total = match limit.ends_with("_bytes") {
+                true => work.bytes,
+                false => work.rows,
+            };
+            work.rows.min(total / at_once.max(1))
+        };
+        let limits = [
+            "compaction_step_rows",
+            "truncation_step_entries",
+            "defragment_move_rows",
+            "defragment_move_bytes",
+            "defragment_copy_rows",
+            "defragment_copy_bytes",
+        ];
+        let steps = DEFRAGMENT_STEPS + 2 * limits.map(steps).iter().sum::<u64>();
+        let defragment_ms = steps * batch_ms + DEFRAGMENT_PASSES * self.apply_ms(work);
+        work.bytes = EMPTY_STORE.1 + 2 * work.bytes;
+        let download_ms = self.transfer_ms(work) + work.bytes / WINDOW_BYTES * trip_ms;
+        // A call first waits for a defragmentation that is running, or shares the link with another download.
+        Some(2 * (defragment_ms + download_ms))
     }
 
     fn recovery_ms(&self) -> u64 {

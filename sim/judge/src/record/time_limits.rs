@@ -15,6 +15,9 @@ pub struct TimeLimits {
     pub response_ms: u64,
     /// Further time for a call with a password, and for each other such call that overlaps it.
     pub hash_ms: u64,
+    /// Further time for Defragment and Snapshot, unless the plan does not bound the size of the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_ms: Option<u64>,
     /// Time before its expiry until which a renewal must keep a lease alive.
     pub renewal_ms: u64,
     /// Time until a member has caught up after a fault.
@@ -46,6 +49,7 @@ impl Default for TimeLimits {
             commit_ms: 2_000,
             response_ms: 2_000,
             hash_ms: 0,
+            maintenance_ms: None,
             // etcd's clients renew a lease of 5 s more than 3 s before its expiry.
             renewal_ms: 3_000,
             copy_ms: 0,

@@ -144,6 +144,9 @@ impl Api {
             .await?,
         );
         self.node.defragment().await?;
+        if planted(Bug::UnansweredMaintenanceA) {
+            std::future::pending::<()>().await;
+        }
         // etcd omits the header in this response.
         Ok(pb::DefragmentResponse { header: None })
     }
@@ -155,6 +158,9 @@ impl Api {
         call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
     ) -> Result<SnapshotRpcResponseStream, ApiError> {
+        if planted(Bug::UnansweredMaintenanceB) {
+            std::future::pending::<()>().await;
+        }
         loop {
             if let Some(chunks) = self.try_snapshot(call).await? {
                 return Ok(chunks);

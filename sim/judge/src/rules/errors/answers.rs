@@ -112,7 +112,7 @@ impl<'h> AnswerChecker<'h> {
         );
         let mut due_us = response.due(call.sent_us);
         let mut waiting_us = 0;
-        if due_us < end_us {
+        if due_us < end_us || is_maintenance(call.op) {
             waiting_us = self.waiting_ms(call).saturating_mul(1_000);
             due_us = response.due_after(call.sent_us, waiting_us);
         }
@@ -124,7 +124,7 @@ impl<'h> AnswerChecker<'h> {
         if !response.is_calm(call.sent_us, end_us.min(due_us)) {
             due_us = due_us.max(self.due_after_disturbance(call, waiting_us));
         }
-        let is_late = due_us < end_us && !may_wait(call);
+        let is_late = due_us < end_us && !may_wait(call) && self.has_deadline(call.op);
         let Some((code, message)) = self.failure(call) else {
             return match call.outcome {
                 Some(_) if is_late => Err("was answered only".to_owned()),
@@ -135,7 +135,7 @@ impl<'h> AnswerChecker<'h> {
                 // A lost answer shows only if the client waits beyond the deadline.
                 _ => Ok(
                     due_us.saturating_sub(call.sent_us) / 1_000 < self.limits.usual_timeout_ms
-                        && !waits_for_answer(call.op),
+                        && self.has_deadline(call.op),
                 ),
             };
         };
@@ -174,6 +174,10 @@ impl<'h> AnswerChecker<'h> {
         }
     }
 
+    fn has_deadline(&self, op: &Op) -> bool {
+        !waits_for_answer(op) && (!is_maintenance(op) || self.limits.maintenance_ms.is_some())
+    }
+
     /// Returns the time for which `call` can wait for something other than the network and the disks.
     fn waiting_ms(&self, call: &Call<'h>) -> u64 {
         let overlapping = |calls: &[Call<'h>]| {
@@ -188,6 +192,9 @@ impl<'h> AnswerChecker<'h> {
                 .limits
                 .hash_ms
                 .saturating_mul(overlapping(&self.hashing));
+        }
+        if is_maintenance(call.op) {
+            waiting_ms = self.limits.maintenance_ms.unwrap_or(0);
         }
         // Raft admits one change at a time.
         if is_admitted_change(call) {
@@ -313,10 +320,15 @@ fn may_wait(call: &Call<'_>) -> bool {
     waits_for_answer(call.op) || is_stream && !call.outcome.is_some_and(has_failed)
 }
 
-/// Whether the time of the answer to `op` depends on other clients or on the size of the store.
+/// Whether the time of the answer to `op` depends on the size of the store.
+fn is_maintenance(op: &Op) -> bool {
+    matches!(op, Op::Defragment {} | Op::Snapshot {})
+}
+
+/// Whether the time of the answer to `op` depends on other clients.
 fn waits_for_answer(op: &Op) -> bool {
     match op {
-        Op::Lock { .. } | Op::Campaign { .. } | Op::Defragment {} | Op::Snapshot { .. } => true,
+        Op::Lock { .. } | Op::Campaign { .. } => true,
         Op::V2 { ask, .. } => matches!(ask, V2Ask::Watch { .. }),
         Op::V2Extended(call) => matches!(
             call.ask,
