@@ -185,6 +185,34 @@ fn lost_answer_is_undecided_if_the_disks_are_too_slow_for_the_election_timeout()
 }
 
 #[test]
+fn deadlines_allow_for_truncations_values_that_are_stored_again_and_lost_pings() {
+    let (defragment, value) = (
+        "{ do = 'defragment', after_ms = [800, 900], timeout_ms = 60000 }",
+        "x".repeat(500_000),
+    );
+    for settings in [
+        format!(
+            "tuning = {{ blob_truncation_bytes = 1024, blob_growth_bytes = 1048576 }}\nnetwork.latency_ms = [1, 1]
+            client = [{{ name = 'a', member = 1, steps = [{{ do = 'put', key = 'k', value = 'value', repeat = 3, after_ms = 700 }}] }},
+              {{ name = 'b', member = 1, copies = 2, steps = [{defragment}] }}]"
+        ),
+        format!(
+            "tuning.blob_truncation_bytes = 1024\nsetup = [{{ do = 'put', key = 'k', value = '{value}' }}]
+            [[client]]\nname = 'c'\nmember = 1
+            steps = [{{ do = 'put-with', key = 'k', options.ignore_value = true, repeat = 12 }}, {{ do = 'delete', key = 'k' }},
+              {{ do = 'compact', revision = 15 }}, {defragment}]"
+        ),
+        "network = { latency_ms = [100, 100], loss = 0.3 }\ncluster.election_ms = 3000
+        client = [{ name = 'c', member = 1, steps = [{ do = 'put', key = 'k', value = 'v', repeat = 60, timeout_ms = 20000 }] }]"
+            .to_owned(),
+    ] {
+        let plan = format!("version = 1\nname = 'p'\nlimit_ms = 900000\n{settings}");
+        let verdict = run_plan(&plan, false).verdict;
+        assert_eq!(verdict.kind, VerdictKind::Ok, "{verdict}");
+    }
+}
+
+#[test]
 fn plan_that_destroys_its_quorum_is_undecided() {
     let plan = "version = 1\nname = 'p'\nfault = [{ kind = 'disk-loss', member = 2, wait_for = 'removal' }]
         client = [{ name = 'c', steps = [{ do = 'member-remove', old = 3, after_ms = 6000, label = 'removal' }, { do = 'get', key = 'k', after_ms = 9 }] }]";

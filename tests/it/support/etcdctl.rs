@@ -2,7 +2,7 @@
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 /// Exit code and output of one `etcdctl` invocation.
@@ -193,8 +193,15 @@ impl EtcdctlProcess {
 
     /// Waits for the process to exit and returns its remaining output.
     pub(crate) fn wait_for_exit(mut self) -> EtcdctlOutput {
-        // The sender is dropped at the end of the output.
-        let stdout = self.stdout_lines.iter().collect();
+        let mut stdout = String::new();
+        loop {
+            match self.stdout_lines.recv_timeout(Duration::from_secs(120)) {
+                Ok(line) => stdout += &line,
+                // The sender is dropped at the end of the output.
+                Err(RecvTimeoutError::Disconnected) => break,
+                Err(RecvTimeoutError::Timeout) => panic!("etcdctl still runs after {stdout:?}"),
+            }
+        }
         let mut stderr = String::new();
         let mut pipe = self.child.stderr.take().expect("stderr is piped");
         pipe.read_to_string(&mut stderr).unwrap();

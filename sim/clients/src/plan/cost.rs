@@ -3,7 +3,8 @@
 //! `docs/running.md` recommends.
 
 use super::{DelayWindow, FaultKind, Plan, PlanStep};
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::operations::leaf_ops;
+use gatehouse_judge::record::{Op, V2Ask};
 
 /// Overhead of one log entry and its raft messages, in bytes, not counting the entry's keys and values. The estimate
 /// errs on the high side.
@@ -38,25 +39,26 @@ pub struct NetworkAndDiskLoadEstimate {
 }
 
 impl NetworkAndDiskLoadEstimate {
-    fn of(op: &Op) -> NetworkAndDiskLoadEstimate {
-        let (bytes, rows) = match op {
-            _ if let Some(put) = op.as_put() => (put.key.len() + put.value.len(), 1),
+    /// `kept_bytes` is the size of the value that a put with `ignore_value` stores again.
+    fn of(op: &Op, kept_bytes: usize) -> NetworkAndDiskLoadEstimate {
+        let bytes = match op {
+            Op::PutWith { key, options, .. } if options.ignore_value => key.len() + kept_bytes,
             Op::Txn {
                 success, failure, ..
             } => {
                 let inner = success
                     .iter()
                     .chain(failure)
-                    .map(NetworkAndDiskLoadEstimate::of);
+                    .map(|op| NetworkAndDiskLoadEstimate::of(op, kept_bytes));
                 return inner.fold(
                     NetworkAndDiskLoadEstimate::default(),
                     NetworkAndDiskLoadEstimate::plus,
                 );
             }
-            _ => (0, 1),
+            _ => written_bytes(op),
         };
         let bytes = bytes as u64 + ENTRY_OVERHEAD_BYTES;
-        NetworkAndDiskLoadEstimate { bytes, rows }
+        NetworkAndDiskLoadEstimate { bytes, rows: 1 }
     }
 
     fn plus(self, other: NetworkAndDiskLoadEstimate) -> NetworkAndDiskLoadEstimate {
@@ -114,8 +116,9 @@ impl Plan {
             client.steps.iter().map(move |step| (step, copies))
         });
         let steps = self.setup.iter().map(|step| (step, 1)).chain(clients);
+        let kept_bytes = self.largest_write_bytes();
         let work = steps.map(|(step, copies)| {
-            NetworkAndDiskLoadEstimate::of(&step.op).times(step.calls() * copies)
+            NetworkAndDiskLoadEstimate::of(&step.op, kept_bytes).times(step.calls() * copies)
         });
         work.fold(
             NetworkAndDiskLoadEstimate::default(),
@@ -228,9 +231,11 @@ impl Plan {
     /// Returns an estimate of the peak work, in bytes and database rows, that all clients together can have in flight
     /// at one time.
     pub(super) fn peak_work(&self) -> NetworkAndDiskLoadEstimate {
+        let kept_bytes = self.largest_write_bytes();
         let clients = self.clients.iter().map(|client| {
             let steps = client.steps.iter().map(|step| {
-                NetworkAndDiskLoadEstimate::of(&step.op).times(step.when.in_flight.unwrap_or(1))
+                NetworkAndDiskLoadEstimate::of(&step.op, kept_bytes)
+                    .times(step.when.in_flight.unwrap_or(1))
             });
             let largest = steps.fold(
                 NetworkAndDiskLoadEstimate::default(),
@@ -255,10 +260,32 @@ impl Plan {
             + 6 * (self.round_trip_ms() + 2 * self.sync_ms())
     }
 
+    fn largest_write_bytes(&self) -> usize {
+        let ops = self
+            .located_steps()
+            .flat_map(|(_, step)| leaf_ops(&step.op));
+        ops.map(written_bytes).max().unwrap_or(0)
+    }
+
     fn has_op(&self, is_wanted: impl Fn(&Op) -> bool) -> bool {
         let clients = self.clients.iter().flat_map(|client| &client.steps);
         let mut steps = self.setup.iter().chain(clients);
         steps.any(|step| is_wanted(&step.op))
+    }
+}
+
+/// Returns the size of the key and the value that `op` names, if it writes one.
+fn written_bytes(op: &Op) -> usize {
+    match op {
+        _ if let Some(put) = op.as_put() => put.key.len() + put.value.len(),
+        Op::Campaign { name, value, .. } | Op::Proclaim { name, value, .. } => {
+            name.len() + value.len()
+        }
+        Op::V2 {
+            ask: V2Ask::Put { key, value },
+            ..
+        } => key.len() + value.len(),
+        _ => 0,
     }
 }
 

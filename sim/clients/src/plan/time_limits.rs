@@ -44,6 +44,9 @@ const DEFRAGMENT_STEPS: u64 = 16;
 /// Passes of a defragmentation over the rows: those of a pending compaction, of the blob file and of the copy.
 const DEFRAGMENT_PASSES: u64 = 8;
 
+/// Longest pause between two truncations of the blob file.
+const TRUNCATION_MS: u64 = 2;
+
 /// Rows and bytes of an empty store and its backup.
 const EMPTY_STORE: (u64, u64) = (16, 64 << 10);
 
@@ -145,14 +148,11 @@ impl Plan {
         let mut work = self.total_work();
         work.rows += EMPTY_STORE.0;
         let steps = |limit: &str| {
-            let tunable = tuning::ALL.iter().find(|it| it.name == limit);
-            let tunable = tunable.expect("the limit is a tuning value");
-            let at_once = *self.tuning.get(limit).unwrap_or(&tunable.default) as u64;
             let total = match limit.ends_with("_bytes") {
                 true => work.bytes,
                 false => work.rows,
             };
-            work.rows.min(total / at_once.max(1))
+            work.rows.min(total / self.tuned(limit))
         };
         let limits = [
             "compaction_step_rows",
@@ -163,11 +163,22 @@ impl Plan {
             "defragment_copy_bytes",
         ];
         let steps = DEFRAGMENT_STEPS + 2 * limits.map(steps).iter().sum::<u64>();
-        let defragment_ms = steps * batch_ms + DEFRAGMENT_PASSES * self.apply_ms(work);
-        work.bytes = EMPTY_STORE.1 + 2 * work.bytes;
-        let download_ms = self.transfer_ms(work) + work.bytes / WINDOW_BYTES * trip_ms;
-        // A call first waits for a defragmentation that is running, or shares the link with another download.
-        Some(2 * (defragment_ms + download_ms))
+        // The rows of the log and of the keys each have a copy of a value.
+        let bytes = EMPTY_STORE.1 + 2 * work.bytes;
+        let truncations =
+            (bytes + self.tuned("blob_growth_bytes")) / self.tuned("blob_truncation_bytes");
+        let defragment_ms = steps * batch_ms
+            + DEFRAGMENT_PASSES * self.apply_ms(work)
+            + truncations * TRUNCATION_MS;
+        // A call first waits for a defragmentation that is running.
+        Some(2 * defragment_ms + bytes / WINDOW_BYTES * 2 * trip_ms)
+    }
+
+    /// Returns the tuning value `name` in this plan.
+    fn tuned(&self, name: &str) -> u64 {
+        let tunable = tuning::ALL.iter().find(|it| it.name == name);
+        let default = tunable.expect("the name is that of a tuning value").default;
+        (*self.tuning.get(name).unwrap_or(&default)).max(1) as u64
     }
 
     fn recovery_ms(&self) -> u64 {

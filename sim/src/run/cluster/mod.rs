@@ -292,5 +292,6 @@ impl SimulatedCluster {
 /// Returns the duration that the simulated clients use for three settings: the connect timeout, the interval between
 /// keepalive pings, and the timeout of a ping.
 pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
-    KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
+    let round_trips = 3 + plan.consecutive_losses();
+    KEEPALIVE.max(Duration::from_millis(round_trips * plan.round_trip_ms()))
 }
