@@ -76,3 +76,7 @@ mod deprecated;
 #[doc(hidden)]
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::mail;
+
+#[cfg(all(test, simulated))]
+#[path = "../sim/tests/size/mod.rs"]
+mod test_size;

@@ -11,7 +11,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{assess_briefly, diagnose};
+use gatehouse_judge::{assess_briefly, diagnose, diagnose_briefly};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
@@ -239,8 +239,8 @@ fn passing_tests(
 }
 
 /// Builds a test for each planted bug that the scenario file lists. It runs the scenario's first seed with the bug
-/// enabled. One of the bug's general properties must detect it, in the checker's full mode and in its fast mode.
-/// The stored history must give the finding of its run.
+/// enabled. One of the bug's general properties must detect it, in the checker's fast mode and in its full mode, which
+/// only the nightly run uses for more than the scenario's first bug. The stored history must give the finding of its run.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let bugs_of = |shown: &ExpectedBug| {
         let by = shown.by.clone();
@@ -249,11 +249,12 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             .map(move |bug| (bug, by.clone()))
     };
     let bugs = scenario.plan.shows.iter().flat_map(bugs_of);
-    bugs.map(|(bug, by)| {
-        let scenario = scenario.clone();
+    bugs.enumerate().map(|(number, (bug, by))| {
+        let (scenario, brief) = (scenario.clone(), thorough(number > 0, false));
         Trial::test(test_name("finds", &scenario, bug.slug()), move || {
             let options = RunOptions {
                 bug: Some(bug),
+                brief,
                 ..RunOptions::default()
             };
             let mut run = run(&scenario.plan, pinned_seeds(&scenario)[0], &options);
@@ -261,6 +262,7 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             let file = tempfile::NamedTempFile::new()?;
             save_history(&file, &run.history)?;
             let stored = load_history(&file)?;
+            let diagnose = if brief { diagnose_briefly } else { diagnose };
             assert_eq!(diagnose(&stored).0, run.finding());
             // The checker derives these violations from the calls, so the simulator must not have recorded them.
             if let Some("P23" | "P30" | "P31" | "P35" | "P36") = run.verdict.property.as_deref() {

@@ -2,6 +2,7 @@
 
 use super::cluster::{NodeTestCluster, put, simulate};
 use crate::config::{AutoCompactionRetention, Config, SNAPSHOT_COUNT};
+use crate::test_size::thorough;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -45,7 +46,7 @@ fn store_sizes_under_load(
 
 #[test]
 fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
-    for (writes, bytes) in [(1, 1000), (10, 200)] {
+    for (writes, bytes) in thorough(vec![(1, 1000)], vec![(1, 1000), (10, 200)]) {
         let (after_ten, at_end) =
             store_sizes_under_load(AutoCompactionRetention::Time(5 * MINUTE), writes, bytes);
         eprintln!(

@@ -8,6 +8,7 @@ use crate::node::{RestoredMemberConfig, restore};
 use crate::platform::{Disk, SimDataFile, SimDisk};
 use crate::state::{Op, Version, v2};
 use crate::storage::{BackupFile, BackupStream};
+use crate::test_size::thorough;
 use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -105,7 +106,7 @@ fn pending_proposal_has_an_unknown_outcome_after_a_snapshot_install() {
 #[test]
 fn snapshot_install_is_atomic_under_power_cuts() {
     let installed = std::sync::Arc::new(std::sync::atomic::AtomicU64::new(0));
-    for cut_after in POWER_CUT_POINTS.step_by(3) {
+    for cut_after in POWER_CUT_POINTS.step_by(thorough(9, 3)) {
         let installed = std::sync::Arc::clone(&installed);
         simulate(1_000 + cut_after, 0.0, move || async move {
             let count = 3 * SNAPSHOT_COUNT;
@@ -128,12 +129,15 @@ fn snapshot_install_is_atomic_under_power_cuts() {
         });
     }
     let installed = installed.load(std::sync::atomic::Ordering::SeqCst);
-    assert!(installed > 40, "only {installed} snapshots were installed");
+    assert!(
+        installed > thorough(13, 40),
+        "only {installed} snapshots were installed"
+    );
 }
 
 #[test]
 fn follower_catches_up_from_one_snapshot_under_steady_writes() {
-    for seed in 50..53 {
+    for seed in 50..thorough(51, 53) {
         simulate(seed, 0.0, move || async move {
             let (cluster, follower) = cluster_with_lagging_follower(seed, 4 * SNAPSHOT_COUNT).await;
             let leader = cluster

@@ -1,10 +1,8 @@
 //! Stress test that combines crashes during commits, partitions and pauses under write load.
 
-#[path = "../../../sim/tests/size/mod.rs"]
-mod size;
-
 use super::cluster::{HEARTBEAT, NodeTestCluster, TIMEOUT, read, simulate, write};
 use crate::config::TOKEN_TTL;
+use crate::test_size::thorough;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -37,7 +35,7 @@ impl SplitMix64Rng {
 
 #[test]
 fn members_agree_and_keep_acknowledged_writes_under_random_faults() {
-    let seeds = size::thorough(10, 50);
+    let seeds = thorough(4, 50);
     let (mut acknowledged, mut installed) = (0, 0);
     for seed in 0..seeds {
         let (writes, snapshots) = simulate(seed, 0.01, move || run_seed(seed));

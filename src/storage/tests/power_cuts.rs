@@ -4,9 +4,9 @@
 use super::{IDENTITY, entries};
 use crate::platform::{Disk, SimDisk};
 use crate::storage::{CommitDurability, Storage, StorageError};
+use crate::test_size::thorough;
 use raft::eraftpb::{Entry, HardState};
 
-const SEEDS: u64 = 300;
 const BOOTS: u64 = 12;
 
 /// State of the power cut test for one seed. It holds the random number generator, the index up to which log entries
@@ -102,8 +102,8 @@ async fn one_run(seed: u64) -> (u64, u64) {
 
 #[test]
 fn store_reopens_after_a_power_cut_at_any_operation() {
-    let (mut durable, mut opened) = (0, 0);
-    for seed in 0..SEEDS {
+    let (seeds, mut durable, mut opened) = (thorough(100, 300), 0, 0);
+    for seed in 0..seeds {
         let config = madsim::Config::default();
         let run = crate::platform::simulate(seed, config, None, move || one_run(seed));
         durable += run.0;
@@ -111,11 +111,11 @@ fn store_reopens_after_a_power_cut_at_any_operation() {
     }
     // Check that the power cuts left enough progress for the test to be meaningful.
     assert!(
-        durable > SEEDS * 50,
+        durable > seeds * 50,
         "only {durable} entries became durable"
     );
     assert!(
-        opened > SEEDS * BOOTS / 3,
+        opened > seeds * BOOTS / 3,
         "only {opened} boots opened the store"
     );
 }

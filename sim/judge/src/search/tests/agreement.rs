@@ -54,7 +54,7 @@ fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool,
 
 #[test]
 fn search_agrees_with_brute_force_on_small_random_histories() {
-    let cases: u32 = thorough(10_000, 100_000);
+    let cases: u32 = thorough(2_000, 100_000);
     let (possible, impossible) = (Cell::new(0), Cell::new(0));
     let mut runner = TestRunner::new_with_rng(
         Config {

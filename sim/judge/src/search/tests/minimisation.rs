@@ -38,7 +38,7 @@ fn mutated(seed: u64) -> Option<History> {
 #[test]
 fn counterexample_is_not_linearizable_and_is_minimal() {
     let (mut named_several, mut minimal) = (0, 0);
-    let cases = thorough(1_000, 3_000);
+    let cases = thorough(300, 3_000);
     for history in (0..u64::from(cases)).filter_map(mutated) {
         let SearchOutcome::Impossible(found) = find_order(&history, AMPLE_BUDGET) else {
             continue;

@@ -37,7 +37,7 @@ fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
 
 #[test]
 fn search_never_prunes_the_actual_execution_order() {
-    for seed in 1..=12 {
+    for seed in 1..=thorough(4, 12) {
         for unknown_percent in [0, 20, 40] {
             let params = WorkloadParams {
                 clients: 8,
@@ -52,7 +52,7 @@ fn search_never_prunes_the_actual_execution_order() {
 
 #[test]
 fn search_never_prunes_the_actual_execution_order_despite_many_lost_responses() {
-    for seed in 1..=6 {
+    for seed in 1..=thorough(2, 6) {
         let params = WorkloadParams {
             clients: 16,
             calls: 800,
@@ -109,7 +109,7 @@ fn search_reaches_verdict_on_large_histories_with_many_lost_responses() {
     for seed in thorough(vec![3], vec![3, 10, 12]) {
         let mut params = WorkloadParams {
             clients: 16,
-            calls: 2_000,
+            calls: thorough(600, 2_000),
             unknown_percent: 33,
             wrong: false,
         };
@@ -146,7 +146,7 @@ fn correct_histories_are_never_reported_as_violations() {
 #[test]
 fn search_finds_and_explains_a_wrongly_allowed_put() {
     let mut found = 0;
-    for seed in 1..=10 {
+    for seed in 1..=thorough(2, 10) {
         let params = WorkloadParams {
             clients: 8,
             calls: 300,
@@ -165,5 +165,5 @@ fn search_finds_and_explains_a_wrongly_allowed_put() {
             found += 1;
         }
     }
-    assert!(found >= 9, "{found}");
+    assert!(found >= thorough(2, 9), "{found}");
 }

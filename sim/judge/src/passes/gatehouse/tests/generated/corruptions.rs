@@ -126,7 +126,7 @@ fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
 
 #[test]
 fn checker_detects_a_response_received_before_the_request_was_processed() {
-    for seed in 0..RUNS {
+    for seed in 0..thorough(RUNS / 5, RUNS) {
         let mut random = Rng(seed);
         let mut history = generate(seed);
         let ends: Vec<usize> = (0..history.events.len())
@@ -159,7 +159,7 @@ fn checker_detects_a_response_received_before_the_request_was_processed() {
 #[test]
 fn checker_detects_a_success_response_replaced_by_an_error() {
     // Use fewer seeds by default, because explaining each violation is slow.
-    for seed in 0..thorough(RUNS / 6, RUNS) {
+    for seed in 0..thorough(RUNS / 25, RUNS) {
         let mut random = Rng(seed);
         let mut history = generate(seed);
         let mut ends: Vec<&mut Outcome> = history
