@@ -1,5 +1,4 @@
-//! `cargo mutate`: measures how many mechanical mutants of the server the simulator's generated plans detect
-//! (`docs/how-it-is-tested.md` has the results).
+//! `cargo mutate`: measures how many mechanical mutants of the server the simulator's generated plans detect.
 //!
 //! A *mutant* disables a condition, skips a statement, moves the boundary of a comparison, or drops an operand or a
 //! `+ 1`. The score is the share of harmful mutants that make a generated plan fail. Scenarios and unit tests do not
