@@ -124,7 +124,9 @@ impl Stability {
             end_us: timeline.end().at_us,
         };
         let mut service = prolonged(&|_| RECOVERY_US);
-        service.absences.extend(start_periods(timeline));
+        service
+            .absences
+            .extend(start_periods(timeline, response_us));
         let disturbances = [&all[..], &service.absences].concat();
         let called = BTreeSet::from_iter(timeline.calls.values().map(|call| call.member));
         let delays_of = |member| {
@@ -187,28 +189,39 @@ fn first_fault_us(timeline: &Timeline<'_>) -> u64 {
 }
 
 /// Returns the period from each start of a member to its first success. A member that joins may have to repeat its
-/// announcement too, although no fault has preceded its start.
-fn start_periods(timeline: &Timeline<'_>) -> Vec<Disturbance> {
-    let periods = timeline.faults.iter().filter_map(|(event, fault)| {
-        let FaultEvent::Restart { member } = *fault else {
-            return None;
-        };
-        let event = &timeline.history.events[*event];
-        let served = timeline.calls.values().filter(|call| {
-            call.member == member && call.sent_us >= event.at_us && call.reply().is_some()
+/// announcement too, although no fault has preceded its start. So may the initial members, if their first leader is
+/// replaced within `response_us`.
+fn start_periods(timeline: &Timeline<'_>, response_us: u64) -> Vec<Disturbance> {
+    let restarts = timeline
+        .faults
+        .iter()
+        .filter_map(|(event, fault)| match *fault {
+            FaultEvent::Restart { member } => Some((member, timeline.history.events[*event].at_us)),
+            _ => None,
         });
-        let limit_us = event.at_us.saturating_add(RECOVERY_US);
-        Some(Disturbance {
+    let mut starts = Vec::from_iter(restarts);
+    if let [first, second, ..] = &timeline.elections[..]
+        && second.at.at_us <= first.at.at_us.saturating_add(response_us)
+    {
+        let members = BTreeSet::from_iter(timeline.calls.values().map(|call| call.member));
+        starts.extend(members.into_iter().map(|member| (member, first.at.at_us)));
+    }
+    let period = |(member, start_us): (u64, u64)| {
+        let served = timeline.calls.values().filter(|call| {
+            call.member == member && call.sent_us >= start_us && call.reply().is_some()
+        });
+        let limit_us = start_us.saturating_add(RECOVERY_US);
+        Disturbance {
             period: (
-                event.at_us,
+                start_us,
                 served.map(|call| call.ended_us).fold(limit_us, u64::min),
             ),
             member: Some(member),
             reach: Reach::Absence,
             is_injected: false,
-        })
-    });
-    periods.collect()
+        }
+    };
+    starts.into_iter().map(period).collect()
 }
 
 /// Returns the period before a forced new cluster in which the former one may have committed entries that are lost.

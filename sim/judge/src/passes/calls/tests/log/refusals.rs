@@ -266,6 +266,23 @@ fn member_that_has_not_served_since_its_start_may_leave_calls_unanswered() {
 }
 
 #[test]
+fn initial_member_may_leave_calls_unanswered_if_the_first_leader_is_replaced_at_once() {
+    for (response_ms, signature) in [(1_500, ""), (1_000, "call/unanswered/kv")] {
+        let mut cluster = Cluster::new();
+        cluster.history.header.timing.as_mut().unwrap().response_ms = response_ms;
+        let (member, term, leader) = (2, 2, true);
+        cluster.push(HistoryEventKind::Role {
+            member,
+            term,
+            leader,
+        });
+        cluster.wait(1).ok(&put("a", "2")).member = 2;
+        let call = cluster.wait(1).send(&put("b", "1"));
+        cluster.wait(2).fail(call, DEADLINE).finds(signature);
+    }
+}
+
+#[test]
 fn single_voter_cannot_answer_until_its_second_has_joined() {
     let mut cluster = Cluster::new();
     cluster
