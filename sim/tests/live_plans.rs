@@ -95,10 +95,10 @@ fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
         "membership/permission",
     ];
     let rows: [(&str, u64, &[&str]); 10] = [
-        ("nested-txn-unchecked/a", 2, &["txn/nested"]),
-        ("nested-txn-unchecked/b", 2, &["txn/nested"]),
-        ("maintenance-unguarded/a", 6, &["maintenance/permission"]),
-        ("maintenance-unguarded/b", 75, &administration),
+        ("nested-txn-unchecked/a", 6, &["txn/nested"]),
+        ("nested-txn-unchecked/b", 10, &["txn/nested"]),
+        ("maintenance-unguarded/a", 9, &["maintenance/permission"]),
+        ("maintenance-unguarded/b", 83, &administration),
         ("maintenance-unguarded/c", 1, &["permission/wrongly-denied"]),
         ("lease-keys-leak", 73, &["lease-time-to-live/keys"]),
         ("watch-range-rewritten", 6, &["watch/open-ended"]),

@@ -4,6 +4,7 @@
 use super::fixture::simulate;
 use crate::platform::seeded_rng::SeededRng;
 use crate::platform::{Disk, SimDisk};
+use crate::test_size::thorough;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -173,7 +174,7 @@ fn torture_all(seeds: u64, acknowledge: WriteAcknowledgementTiming) -> Vec<Crash
 
 #[test]
 fn rows_acknowledged_after_a_completed_sync_survive_power_cuts() {
-    let outcomes = torture_all(200, WriteAcknowledgementTiming::AfterDurable);
+    let outcomes = torture_all(thorough(100, 200), WriteAcknowledgementTiming::AfterDurable);
     for (seed, outcome) in outcomes.iter().enumerate() {
         assert_eq!(outcome.lost, 0, "seed {seed}: {outcome:?}");
     }

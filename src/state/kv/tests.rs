@@ -5,6 +5,7 @@ use super::{CompactionSweep, KvIndex};
 use crate::state::command::KeyAndRangeEnd;
 use crate::state::lease::LeaseTable;
 use crate::state::record::{KvRecord, KvRevision};
+use crate::test_size::thorough;
 use bytes::Bytes;
 use proptest::prelude::RngExt as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
@@ -171,7 +172,7 @@ impl KvIndexWithReferenceModel {
 
 #[test]
 fn key_index_returns_the_same_results_as_a_linear_scan() {
-    for seed in 1..4 {
+    for seed in 1..=thorough(2, 3) {
         let mut model = KvIndexWithReferenceModel::new(seed);
         for revision in 0..REVISIONS {
             // The first half mostly creates keys, and the second half mostly deletes them.

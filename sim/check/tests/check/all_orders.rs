@@ -238,7 +238,7 @@ fn long_valid_histories_pass_at_every_level() {
         (50, 10, &[]),
         (4, 10, CONCEPTS),
     ] {
-        let calls = thorough(2_000, if concepts.is_empty() { 100_000 } else { 10_000 });
+        let calls = thorough(1_000, if concepts.is_empty() { 100_000 } else { 10_000 });
         let shape = Shape {
             calls,
             clients: 20,

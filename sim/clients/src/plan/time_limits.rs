@@ -44,7 +44,7 @@ const DEFRAGMENT_STEPS: u64 = 16;
 /// Passes of a defragmentation over the rows: those of a pending compaction, of the blob file and of the copy.
 const DEFRAGMENT_PASSES: u64 = 8;
 
-/// Longest pause between two truncations of the blob file.
+/// Time for one truncation of the blob file: the server's pause of 1 ms after it, and as much again as a margin.
 const TRUNCATION_MS: u64 = 2;
 
 /// Rows and bytes of an empty store and its backup.
@@ -130,6 +130,7 @@ impl Plan {
         let leases: u64 = BTreeMap::from_iter(grants).values().sum();
         let (entries, mut work) = (self.peak_calls() + leases, self.peak_work());
         work.bytes += leases * ENTRY_OVERHEAD_BYTES;
+        // Only a limit that the plan sets earns more time, so this does not use `tuned`.
         let rounds = |limit| {
             self.tuning
                 .get(limit)

@@ -2,7 +2,7 @@
 //! not panic after random corruptions.
 
 use super::{RUNS, generate};
-use crate::judgement::verdict_of;
+use crate::judgement::{assess_briefly, verdict_of};
 use crate::model::Refusal;
 use crate::passes::gatehouse::tests::decisions::swap_entries;
 use crate::passes::gatehouse::tests::script::refused;
@@ -19,7 +19,11 @@ pub(in crate::passes::gatehouse::tests) fn assert_rejected(
     mutation: &str,
     seed: u64,
 ) {
-    let verdict = verdict_of(history);
+    // The full check spends most of its time on explaining the violation.
+    let verdict = match thorough(false, true) {
+        true => verdict_of(history),
+        false => assess_briefly(history).verdict,
+    };
     assert_ne!(verdict.kind, VerdictKind::Ok, "{mutation}, seed {seed}");
 }
 
