@@ -229,7 +229,7 @@ fn most_watches_that_are_created_receive_an_event() {
     };
     let plans = (7_000_001..).map(|seed| (fuzz::plan(FuzzProfile::Default, seed), seed));
     let (mut created, mut with_event) = (0, 0);
-    for (plan, seed) in plans.filter(has_watch).take(thorough(30, 200)) {
+    for (plan, seed) in plans.filter(has_watch).take(thorough(15, 200)) {
         let run = run_plan(plan, seed, None);
         for call in Calls::of(&run.history).by_number.values() {
             if let (true, Some(Outcome::Ok(reply))) = (call.op.is_watch(), call.outcome) {

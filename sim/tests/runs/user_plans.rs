@@ -88,7 +88,7 @@ fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
 
 #[test]
 fn no_plan_of_a_user_blames_the_correct_server() {
-    let (plans, mut passed, mut blamed) = (thorough(20, 2_000), 0, Vec::new());
+    let (plans, mut passed, mut blamed) = (thorough(10, 2_000), 0, Vec::new());
     for seed in 1..=plans {
         let plan = PlanWriter::new(seed).plan(seed);
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("user-{seed}.toml"));

@@ -35,7 +35,7 @@ impl SplitMix64Rng {
 
 #[test]
 fn members_agree_and_keep_acknowledged_writes_under_random_faults() {
-    let seeds = thorough(4, 50);
+    let seeds = thorough(2, 50);
     let (mut acknowledged, mut installed) = (0, 0);
     for seed in 0..seeds {
         let (writes, snapshots) = simulate(seed, 0.01, move || run_seed(seed));

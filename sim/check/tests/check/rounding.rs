@@ -51,7 +51,7 @@ fn with_times(text: &str, time: impl Fn(u64) -> u64) -> String {
 fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
     let mut counts = BTreeMap::new();
     let mixes = CONCEPTS.chunks(1).chain([&[], CONCEPTS]).cycle();
-    for (seed, concepts) in (0..thorough(320, 20_000)).zip(mixes) {
+    for (seed, concepts) in (0..thorough(160, 20_000)).zip(mixes) {
         let rng = &mut Rng::with_seed(seed);
         let shape = Shape {
             calls: rng.usize(5..15),

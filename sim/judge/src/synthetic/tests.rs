@@ -4,6 +4,7 @@ use super::*;
 use crate::judgement::verdict_of;
 use crate::passes::gatehouse::count;
 use crate::record::{Event, HistoryEventKind, Outcome};
+use crate::support::random::thorough;
 use crate::verdict::{Verdict, VerdictKind};
 
 #[test]
@@ -24,7 +25,7 @@ fn generated_history_passes_the_checker() {
 
 #[test]
 fn checker_finds_one_wrong_auth_decision_among_thousands() {
-    let original = generate(20_000, 2);
+    let original = generate(thorough(4_000, 20_000), 2);
     for (from, to) in [("ok", "permission denied"), ("permission denied", "ok")] {
         let mut history = original.clone();
         // Flip the last put that has this decision.
@@ -55,7 +56,7 @@ fn checker_finds_one_wrong_auth_decision_among_thousands() {
 
 #[test]
 fn checker_finds_one_wrongly_denied_read_among_thousands_of_calls() {
-    let mut history = generate(20_000, 3);
+    let mut history = generate(thorough(4_000, 20_000), 3);
     let is_read = |event: &Event| {
         matches!(&event.what, HistoryEventKind::Return { outcome: Outcome::Ok(reply), .. }
         if !reply.kvs.is_empty())

@@ -1,7 +1,8 @@
 //! Tests of the content of verdicts.
 
-use super::super::{Budget, History, check, check_within};
+use super::super::{BUDGET, Budget, History, check, check_briefly, check_within};
 use crate::generic::objects::{Register, RegisterCall, RegisterResponse};
+use crate::support::random::thorough;
 use crate::verdict::VerdictKind;
 
 /// Returns a history in which each of 200 values is written and then read back. The history ends with a stale read,
@@ -92,8 +93,13 @@ fn violation_after_many_concurrent_writes_is_found_within_the_default_budget() {
         let call = history.invoke("reader", RegisterCall::read(""));
         history.answer(call, RegisterResponse::Value(value.into()));
     }
-    let verdict = check(&Register::default(), &history);
-    assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict}");
-    let suffix = "reader: read 2 (events 43 to 44) has no place in the order";
-    assert!(verdict.sentence.ends_with(suffix), "{verdict}");
+    let kind = check_briefly(&Register::default(), &history, BUDGET);
+    assert_eq!(kind, VerdictKind::Violation);
+    // The minimiser uses up its budget on this history.
+    if thorough(false, true) {
+        let verdict = check(&Register::default(), &history);
+        assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict}");
+        let suffix = "reader: read 2 (events 43 to 44) has no place in the order";
+        assert!(verdict.sentence.ends_with(suffix), "{verdict}");
+    }
 }

@@ -1,10 +1,10 @@
 //! Tests of a RangeStream that ends with an error after its first chunk.
 
+use super::assert_passes;
+use super::generated::assert_rejected;
 use super::script::*;
-use super::{assert_passes, verdict_of};
 use crate::model::Refusal;
 use crate::record::{History, HistoryEventKind, Op};
-use crate::verdict::VerdictKind;
 
 #[derive(Clone, Copy)]
 struct Read {
@@ -69,8 +69,7 @@ fn range_stream_may_end_only_with_the_error_of_a_change_during_the_call() {
                 if read.in_parts && read.limit == 0 && read.overlaps && *correct == Some(error) {
                     assert_passes(&history);
                 } else {
-                    let verdict = verdict_of(&history);
-                    assert_ne!(verdict.kind, VerdictKind::Ok, "{change:?} {error:?} {bits}");
+                    assert_rejected(&history, &format!("{change:?} {error:?}"), bits);
                 }
             }
         }
