@@ -1,6 +1,7 @@
 //! Runs the slice of the matrix.
 
 use super::revocation_table;
+use super::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_judge::Diagnosis;
 use gatehouse_judge::calls::{self, Call};
@@ -154,6 +155,9 @@ fn slice_passes_and_the_checker_judges_each_decision() {
         }
         let histories = reversals(cell, &run);
         reversed_cells += usize::from(!histories.is_empty());
+        if reversed_cells % thorough(3, 1) != 0 {
+            return ControlFlow::Continue(());
+        }
         for history in histories {
             let verdict = Diagnosis::briefly(&history).finding.verdict;
             // The manual lets a member answer a local call from any state that it had, so only its record is wrong.
