@@ -49,6 +49,7 @@ fn needed_ms(plan: &Plan, delayed: Duration) -> u64 {
 
 /// Returns the duration of the longest chain of steps, if the cluster answers within `response_ms`.
 fn chain_ms(plan: &Plan, response_ms: u64) -> u64 {
+    let maintenance_ms = plan.time_limits().maintenance_ms.unwrap_or(u64::MAX);
     let mut ends: BTreeMap<&str, u64> = BTreeMap::new();
     // Each pass follows one more wait. A valid plan has no cycle of waits.
     loop {
@@ -69,6 +70,9 @@ fn chain_ms(plan: &Plan, response_ms: u64) -> u64 {
                         ask: V2Ask::Watch { .. },
                         ..
                     } => timeout_ms,
+                    Op::Defragment {} | Op::Snapshot {} => {
+                        timeout_ms.min(response_ms.saturating_add(maintenance_ms))
+                    }
                     _ => timeout_ms.min(response_ms),
                 };
                 let pause = step.when.after_ms.map_or(0, |it| it.high);
@@ -102,6 +106,13 @@ mod tests {
             (
                 "",
                 "'lock', name = 'k', lease = 1, repeat = 99",
+                0,
+                Undecided,
+            ),
+            ("", "'defragment', repeat = 9, timeout_ms = 60000", 0, Stuck),
+            (
+                "tuning.blob_truncation_bytes = 1024",
+                "'defragment', repeat = 40, timeout_ms = 60000",
                 0,
                 Undecided,
             ),

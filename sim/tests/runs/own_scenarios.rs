@@ -213,6 +213,15 @@ fn deadlines_allow_for_truncations_values_that_are_stored_again_and_lost_pings()
 }
 
 #[test]
+fn budget_of_syncs_allows_for_defragmentations() {
+    let plan = "version = 1\nname = 'p'
+        client = [{ name = 'c', member = 1, steps = [{ do = 'defragment', after_ms = 300, repeat = 10, timeout_ms = 60000 }] }]";
+    assert!(toml::from_str::<Plan>(plan).unwrap().is_healthy());
+    let verdict = run_plan(plan, false).verdict;
+    assert_eq!(verdict.kind, VerdictKind::Ok, "{verdict}");
+}
+
+#[test]
 fn plan_that_destroys_its_quorum_is_undecided() {
     let plan = "version = 1\nname = 'p'\nfault = [{ kind = 'disk-loss', member = 2, wait_for = 'removal' }]
         client = [{ name = 'c', steps = [{ do = 'member-remove', old = 3, after_ms = 6000, label = 'removal' }, { do = 'get', key = 'k', after_ms = 9 }] }]";

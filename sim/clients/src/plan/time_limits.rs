@@ -148,6 +148,25 @@ impl Plan {
         }
         let mut work = self.total_work();
         work.rows += EMPTY_STORE.0;
+        // The rows of the log and of the keys each have a copy of a value.
+        let bytes = EMPTY_STORE.1 + 2 * work.bytes;
+        let truncations =
+            (bytes + self.tuned("blob_growth_bytes")) / self.tuned("blob_truncation_bytes");
+        let defragment_ms = self.defragment_steps() * batch_ms
+            + DEFRAGMENT_PASSES * self.apply_ms(work)
+            + truncations * TRUNCATION_MS;
+        // A call first waits for a defragmentation that is running.
+        Some(2 * defragment_ms + bytes / WINDOW_BYTES * 2 * trip_ms)
+    }
+
+    /// Returns the number of syncs that one defragmentation of all data may take.
+    pub fn defragment_syncs(&self) -> u64 {
+        SYNCS_PER_BATCH * self.defragment_steps()
+    }
+
+    fn defragment_steps(&self) -> u64 {
+        let mut work = self.total_work();
+        work.rows += EMPTY_STORE.0;
         let steps = |limit: &str| {
             let total = match limit.ends_with("_bytes") {
                 true => work.bytes,
@@ -163,16 +182,7 @@ impl Plan {
             "defragment_copy_rows",
             "defragment_copy_bytes",
         ];
-        let steps = DEFRAGMENT_STEPS + 2 * limits.map(steps).iter().sum::<u64>();
-        // The rows of the log and of the keys each have a copy of a value.
-        let bytes = EMPTY_STORE.1 + 2 * work.bytes;
-        let truncations =
-            (bytes + self.tuned("blob_growth_bytes")) / self.tuned("blob_truncation_bytes");
-        let defragment_ms = steps * batch_ms
-            + DEFRAGMENT_PASSES * self.apply_ms(work)
-            + truncations * TRUNCATION_MS;
-        // A call first waits for a defragmentation that is running.
-        Some(2 * defragment_ms + bytes / WINDOW_BYTES * 2 * trip_ms)
+        DEFRAGMENT_STEPS + 2 * limits.map(steps).iter().sum::<u64>()
     }
 
     /// Returns the tuning value `name` in this plan.

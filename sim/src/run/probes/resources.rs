@@ -5,7 +5,7 @@ use super::liveness::{LivenessCheckTimeouts, RETRY_DELAY};
 use crate::run::context::RunContext;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{Event, HistoryEventKind};
+use gatehouse_judge::record::{Event, HistoryEventKind, Op};
 use madsim::runtime::Handle;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,6 +52,7 @@ pub(crate) fn check_budget(context: &RunContext) -> Result<(), RunFinding> {
     // Each heartbeat has a response. While a call is slow, a tick may also repeat an append and a ReadIndex request.
     let periodic = (2 * elapsed_ms + 4 * waiting_ms) / cluster.heartbeat_ms;
     let work = calls + CALLS_PER_START;
+    let defragment_syncs = context.recorder.with_events(defragmentations) * plan.defragment_syncs();
     for (what, used, budget) in [
         (
             "raft messages",
@@ -61,7 +62,7 @@ pub(crate) fn check_budget(context: &RunContext) -> Result<(), RunFinding> {
         (
             "syncs",
             context.cluster.syncs(),
-            cluster.members * SYNCS_PER_CALL * work,
+            cluster.members * SYNCS_PER_CALL * work + defragment_syncs,
         ),
     ] {
         if used > budget {
@@ -71,6 +72,13 @@ pub(crate) fn check_budget(context: &RunContext) -> Result<(), RunFinding> {
         }
     }
     Ok(())
+}
+
+fn defragmentations(events: &[Event]) -> u64 {
+    let calls = events.iter().filter(|event| {
+        matches!(&event.what, HistoryEventKind::Invoke { op, .. } if **op == Op::Defragment {})
+    });
+    calls.count() as u64
 }
 
 /// Returns the duration of `events`, and the time for which some call had been open for more than `heartbeat_ms`.
