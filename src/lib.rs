@@ -77,6 +77,6 @@ mod deprecated;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::mail;
 
-#[cfg(all(test, simulated))]
+#[cfg(test)]
 #[path = "../sim/tests/size/mod.rs"]
 mod test_size;
