@@ -71,12 +71,6 @@ pub use hooks::observer;
 #[doc(hidden)]
 pub use hooks::{message_hooks, planted, preemption, window};
 
-// Former names of public items.
-mod deprecated;
-#[doc(hidden)]
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use deprecated::mail;
-
 #[cfg(test)]
 #[path = "../sim/tests/size/mod.rs"]
 mod test_size;

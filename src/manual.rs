@@ -9,8 +9,6 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-pub use crate::deprecated::manual::*;
-
 /// Handles the command line `PROGRAM manual DIRECTORY`: writes the program's man pages and shell completions to
 /// `DIRECTORY`, and returns the exit code. Returns `None` if the program was started with any other arguments.
 pub fn generate_if_requested(command: Command) -> Option<ExitCode> {

@@ -98,7 +98,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # The API check compares with earlier commits.
+          # The job `upgrades` builds earlier commits.
           fetch-depth: 0
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

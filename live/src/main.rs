@@ -31,7 +31,7 @@ mod site;
 use args::Args;
 use clap::Parser as _;
 use error::LiveError;
-use gatehouse_clients::abbreviate::abbreviated;
+use gatehouse_judge::abbreviate::abbreviated;
 use std::process::ExitCode;
 
 /// Exit code for a usage error, invalid input or an unusable cluster.

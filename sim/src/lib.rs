@@ -40,6 +40,3 @@ mod support;
 // Plans and their generator are in a separate crate, because they are also used with real clusters.
 #[doc(hidden)]
 pub use gatehouse_clients::{fuzz, matrix, plan};
-
-// Former names of public items.
-mod deprecated;

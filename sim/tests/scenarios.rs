@@ -8,10 +8,10 @@
 mod size;
 
 use gatehouse::planted::Bug;
+use gatehouse_judge::Diagnosis;
 use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{assess_briefly, diagnose, diagnose_briefly};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
@@ -83,7 +83,6 @@ fn load(word: &str) -> Result<Scenario, Box<dyn Error>> {
     let (plan, run) = run_name::split(word).map_or((word, None), |(plan, run)| (plan, Some(run)));
     // Cargo starts a test in the folder of its package, and not where the user is.
     let typed = Path::new(&std::env::var_os("PWD").unwrap_or_default()).join(plan);
-    let typed = scenarios::moved_file(&typed).unwrap_or(typed);
     let file = if typed.is_file() { typed } else { plan.into() };
     let mut scenario = match FuzzProfile::named(plan).zip(run.as_ref()) {
         Some((profile, run)) => Scenario {
@@ -262,14 +261,18 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             let file = tempfile::NamedTempFile::new()?;
             save_history(&file, &run.history)?;
             let stored = load_history(&file)?;
-            let diagnose = if brief { diagnose_briefly } else { diagnose };
-            assert_eq!(diagnose(&stored).0, run.finding());
+            let diagnose = if brief {
+                Diagnosis::briefly
+            } else {
+                Diagnosis::of
+            };
+            assert_eq!(diagnose(&stored).finding, run.finding());
             // The checker derives these violations from the calls, so the simulator must not have recorded them.
             if let Some("P23" | "P30" | "P31" | "P35" | "P36") = run.verdict.property.as_deref() {
                 let recorded = stored.end().and_then(Result::err).map(|it| &it.property);
                 assert_ne!(recorded, run.verdict.property.as_ref());
             }
-            run.verdict = assess_briefly(&stored).verdict;
+            run.verdict = Diagnosis::briefly(&stored).finding.verdict;
             expect_detection(&scenario, &run, bug, &by)
         })
     })

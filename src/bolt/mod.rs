@@ -24,5 +24,3 @@ pub use cursor::{BoltRow, BoltValue, BucketCursor};
 pub use database::{BoltDatabase, BucketLocation};
 pub use error::BoltError;
 pub use tree::{PageWriter, TreeBuilder};
-
-pub use crate::deprecated::bolt::*;

@@ -3,8 +3,6 @@
 
 use crate::state::{AppliedEntry, Command, Op, StateMeta};
 
-pub use crate::deprecated::observer::*;
-
 /// An event that a member reports to its [`Observer`].
 #[derive(Clone, Copy, Debug)]
 pub enum ObservedEvent<'a> {

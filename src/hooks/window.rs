@@ -75,8 +75,6 @@ pub use simulated::{WindowDelayFn, set_delay_fn};
 #[cfg(simulated)]
 pub(crate) use simulated::{pass, pass_in_call};
 
-pub use crate::deprecated::window::*;
-
 #[cfg(simulated)]
 mod simulated {
     use super::ServerDelayPoint;

@@ -68,5 +68,3 @@ pub use snapshot::restore::{RestoredMemberConfig, restore, restore_etcd_member};
 pub use snapshot::stored_state::stored_state;
 pub use view::{NodeStatus, ReadView};
 pub use watch::{OpenWatches, WatchStream, WatchUpdate};
-
-pub use crate::deprecated::node::*;

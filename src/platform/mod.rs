@@ -55,8 +55,8 @@ pub use time::SimClock;
 #[doc(hidden)]
 pub use self::{
     cost::{
-        limit_bandwidth, observe_apply_costs, scale_limits, set_connect_time, set_read_cost,
-        set_row_costs, speed_up_passwords,
+        limit_bandwidth, observe_apply_costs, scale_limits, set_read_cost, set_row_costs,
+        speed_up_passwords,
     },
     disk::{DiskActivity, SimDataFile},
     net::TlsPemData,
@@ -110,7 +110,7 @@ pub(crate) use memory::{drop_in_background, release_memory};
 pub(crate) use net::{
     CallTimeout, ClientAddress, ConnectionId, ConnectionLimit, ExtraCall, NamelessCertificate,
 };
-pub(crate) use net::{WarningRateLimiter, bind_unix, within_deadline};
+pub(crate) use net::{WarningRateLimiter, bind_unix};
 pub(crate) use p521_key::parse_p521_key;
 #[cfg(simulated)]
 pub(crate) use random_streams::{election_timeout, simulate_wake_up};
@@ -118,6 +118,3 @@ pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
 pub(crate) use time::SingleTimerSleep;
-
-#[doc(hidden)]
-pub use crate::deprecated::platform::*;

@@ -23,8 +23,6 @@ use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-pub use crate::deprecated::server::*;
-
 /// Runs one member until `stop` is `true` or its sender is dropped. Calls in progress then get a few seconds to finish.
 ///
 /// # Errors
@@ -35,26 +33,13 @@ pub async fn run(
     parts: MemberDependencies,
     stop: watch::Receiver<bool>,
 ) -> Result<(), ServerError> {
-    run_with(config, OptionalMemberConfig::default(), parts, stop, None).await
+    let extras = OptionalMemberConfig::default();
+    run_with_wait_callback(config, extras, parts, stop, None, &|_| ()).await
 }
 
-/// Runs one member like [`run`], with additional configuration. Signals `ready` once clients can be served.
-///
-/// # Errors
-/// Returns the errors of [`run`].
-pub async fn run_with(
-    config: Config,
-    extras: OptionalMemberConfig,
-    parts: MemberDependencies,
-    stop: watch::Receiver<bool>,
-    ready: Option<oneshot::Sender<()>>,
-) -> Result<(), ServerError> {
-    run_with_wait_callback(config, extras, parts, stop, ready, &|_| ()).await
-}
-
-/// Runs one member like [`run_with`], with an additional callback. Before its first start, a new member waits for its
-/// peers. During that wait, `on_wait` is called with a message that names those peers. When the wait is over, it is
-/// called with an empty string.
+/// Runs one member like [`run`], with additional configuration. Signals `ready` once clients can be served. Before its
+/// first start, a new member waits for its peers. During that wait, `on_wait` is called with a message that names those
+/// peers. When the wait is over, it is called with an empty string.
 ///
 /// # Errors
 /// Returns the errors of [`run`].

@@ -64,8 +64,6 @@ use members::MemberTable;
 use std::collections::BTreeMap;
 use v2::V2State;
 
-pub use crate::deprecated::state::*;
-
 /// The complete state of the replicated state machine, as it is after the log has been applied up to one particular
 /// index.
 #[derive(Clone, Debug, PartialEq)]

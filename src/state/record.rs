@@ -1,4 +1,4 @@
-//! The record types that the store persists, and [`Image`], the complete stored state.
+//! The record types that the store persists, and the complete stored state.
 
 use super::command::{Alarm, Permission, SimpleTokenId};
 use super::incarnation::RESTORE_STEP;

@@ -68,8 +68,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use store_file::StoreFile;
 use transaction::SharedTransactionState;
 
-pub use crate::deprecated::storage::*;
-
 /// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {

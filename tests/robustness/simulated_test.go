@@ -47,7 +47,7 @@ func TestSimulatedHistoriesAreAccepted(t *testing.T) {
 
 // validateSeed requires both oracles to accept the run of a seed. It returns the reason if etcd's validators cannot judge it.
 func validateSeed(t *testing.T, profile string, seed int, totals export.Counts) (leftOut string) {
-	run := simulate(t, strconv.Itoa(seed), "--profile="+profile)
+	run := simulate(t, profile+":"+strconv.Itoa(seed))
 	if run.verdict != "ok" {
 		t.Errorf("the simulator's verdict is %q", run.verdict)
 	}
@@ -63,8 +63,8 @@ func validateSeed(t *testing.T, profile string, seed int, totals export.Counts) 
 		totals[name] += count
 	}
 	if err := validators.Run(input).Err(); err != nil {
-		t.Errorf("etcd's validators reject `gatehouse-sim replay %d --profile %s`, and the simulator says %q:\n%v",
-			seed, profile, run.verdict, err)
+		t.Errorf("etcd's validators reject `gatehouse-sim replay %s:%d`, and the simulator says %q:\n%v",
+			profile, seed, run.verdict, err)
 	}
 	return ""
 }

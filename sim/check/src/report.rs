@@ -11,7 +11,7 @@ use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_judge::{delays, diagnose};
+use gatehouse_judge::{delays, verdict_of};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -73,7 +73,7 @@ fn report_native(
     output: OutputFormat,
     out: &mut impl Write,
 ) -> io::Result<()> {
-    let (verdict, delays) = (diagnose(history).0.verdict, delays::measure(history));
+    let (verdict, delays) = (verdict_of(history), delays::measure(history));
     let (name, headline) = (
         file.to_string_lossy(),
         VerdictSummary::new(&verdict, history).headline,

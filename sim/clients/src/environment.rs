@@ -10,8 +10,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use tonic::metadata::AsciiMetadataValue;
 
-pub use crate::deprecated::environment::*;
-
 /// One execution of a client's step, after its retries.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -82,10 +80,6 @@ pub trait ClientEnvironment: Send + Sync + 'static {
 
     /// Reports that the response to `call` does not fit its request. `sentence` describes the mismatch.
     fn unmet(&self, call: u64, sentence: String);
-
-    /// Is never called.
-    #[deprecated(note = "use `note_step`")]
-    fn note_unmet(&self, _expectation: String) {}
 
     /// Receives each finished step. The environment compares its outcome with its `expect`.
     fn note_step(&self, _step: FinishedStep) {}

@@ -7,8 +7,6 @@ use gatehouse::platform::{WatchChannelSender, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub use crate::deprecated::labels::*;
-
 /// Progress of a plan step that has a label. Other steps and faults use the label to wait until the step has been sent
 /// or has finished.
 #[derive(Clone, Debug)]

@@ -27,10 +27,6 @@ extern crate simulated_tokio as tokio;
 
 // Modules are listed in dependency order: each uses only those above it.
 #[doc(hidden)]
-pub mod abbreviate {
-    pub use gatehouse_judge::abbreviate::abbreviated;
-}
-#[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]
 pub mod plural;
@@ -58,9 +54,3 @@ pub mod labels;
 pub mod calls;
 #[doc(hidden)]
 pub mod client;
-
-// Former names of public items.
-mod deprecated;
-#[doc(hidden)]
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use deprecated::{chance, site};

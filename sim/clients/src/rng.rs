@@ -6,8 +6,6 @@
 
 use std::cell::Cell;
 
-pub use crate::deprecated::rng::*;
-
 thread_local! {
     static BRANCH_KEY: Cell<u64> = const { Cell::new(0) };
 }

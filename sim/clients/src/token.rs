@@ -2,8 +2,6 @@
 
 use tonic::metadata::AsciiMetadataValue;
 
-pub use crate::deprecated::token::*;
-
 /// An auth token. Histories identify a token by the number of the call that produced it.
 #[derive(Clone)]
 pub struct ClientToken {

@@ -9,61 +9,15 @@ use crate::report::coverage::RuleCoverage;
 use crate::rules::access::staleness::RevokedAccessStats;
 use crate::verdict::Verdict;
 
-/// Result of checking a run. It holds the verdict, and measurements of how long a revoked permission or token remained
-/// usable.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Judgement {
-    /// Verdict on the run.
-    pub verdict: Verdict,
-    /// Measurements of how long lagging members still allowed reads after a permission or token had been revoked.
-    pub staleness: RevokedAccessStats,
-}
-
 /// Checks a run and returns the verdict. The same history always gets the same verdict.
 ///
 /// The verdict is `Ok`, `Violation` or `Undecided`, unless the history's last event records another failure, such as
 /// `Stuck`. A history that contradicts itself or lacks necessary information is `Undecided`, never `Ok`.
 pub fn verdict_of(history: &History) -> Verdict {
-    assess(history).verdict
+    Diagnosis::of(history).finding.verdict
 }
 
-/// Checks a run, and measures how long a revoked permission or token remained usable.
-///
-/// The method depends on the kind of history:
-///
-/// - A history from a real cluster names a rule set in its header. It is checked by [`live::check`](crate::live::check).
-/// - A history with only client events is checked by a [search](crate::search) for a linearization.
-/// - A history that also has the members' own events is checked by comparing the clients' calls with those events. The
-///   search is then used only to explain violations, and to double-check a sample of the histories that pass.
-pub fn assess(history: &History) -> Judgement {
-    judgement(diagnose(history))
-}
-
-/// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
-/// [search](crate::search) for a linearization. That search takes longer than all other checks together.
-pub fn assess_briefly(history: &History) -> Judgement {
-    judgement(diagnose_briefly(history))
-}
-
-/// Checks a run like [`assess`], and also returns the subjects of the verdict.
-pub fn diagnose(history: &History) -> (RunFinding, RevokedAccessStats) {
-    let found = Diagnosis::of(history);
-    (found.finding, found.staleness)
-}
-
-/// Checks a run like [`assess_briefly`], and also returns the subjects of the verdict.
-pub fn diagnose_briefly(history: &History) -> (RunFinding, RevokedAccessStats) {
-    let found = Diagnosis::briefly(history);
-    (found.finding, found.staleness)
-}
-
-fn judgement(
-    (RunFinding { verdict, .. }, staleness): (RunFinding, RevokedAccessStats),
-) -> Judgement {
-    Judgement { verdict, staleness }
-}
-
-/// All results of checking a run. The other functions of this module return parts of it.
+/// All results of checking a run.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Diagnosis {
@@ -78,12 +32,20 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// Checks a run as [`assess`] describes.
+    /// Checks a run, and measures how long a revoked permission or token remained usable.
+    ///
+    /// The method depends on the kind of history:
+    ///
+    /// - A history from a real cluster names a rule set in its header. It is checked by [`live::check`](crate::live::check).
+    /// - A history with only client events is checked by a [search](crate::search) for a linearization.
+    /// - A history that also has the members' own events is checked by comparing the clients' calls with those events. The
+    ///   search is then used only to explain violations, and to double-check a sample of the histories that pass.
     pub fn of(history: &History) -> Diagnosis {
         Diagnosis::new(history, true)
     }
 
-    /// Checks a run as [`assess_briefly`] describes.
+    /// Checks a run like [`Diagnosis::of`], but does not confirm the verdict with a [search](crate::search) for a
+    /// linearization. That search takes longer than all other checks together.
     pub fn briefly(history: &History) -> Diagnosis {
         Diagnosis::new(history, false)
     }

@@ -89,18 +89,8 @@ pub mod marks;
 #[doc(hidden)]
 pub mod synthetic;
 
-// Frozen types and functions of earlier releases.
-mod deprecated;
-
-pub use deprecated::checker_aliases::*;
-#[doc(hidden)]
-pub use deprecated::root_aliases::*;
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use deprecated::{examine, examine_briefly, history, judge};
 pub use generic::{jepsen, linearizability, objects};
-pub use judgement::{
-    Diagnosis, Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of,
-};
+pub use judgement::{Diagnosis, verdict_of};
 #[doc(hidden)]
 pub use model::{KeyRange, Refusal, has_duplicate_key};
 pub use record::files::history_file;

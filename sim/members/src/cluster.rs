@@ -16,7 +16,6 @@ pub struct Cluster {
     pub(crate) root: Option<String>,
     heartbeat: Duration,
     election: Duration,
-    pub(crate) has_client_urls: bool,
 }
 
 impl Cluster {
@@ -35,7 +34,6 @@ impl Cluster {
             root: None,
             heartbeat: Duration::from_millis(100),
             election: Duration::from_secs(1),
-            has_client_urls: true,
         }
     }
 
@@ -69,15 +67,6 @@ impl Cluster {
         self
     }
 
-    /// Starts the members without client URLs, like the other members of Gatehouse's own simulator. Publishing the URLs
-    /// adds messages to the start of a cluster, and so changes the run of every seed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_client_urls(mut self) -> Cluster {
-        self.has_client_urls = false;
-        self
-    }
-
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
         (1..=self.size).map(|member| self.address(member)).collect()
     }
@@ -88,9 +77,8 @@ impl Cluster {
     }
 
     pub(crate) fn settings(&self, member: (u64, IpAddr)) -> Config {
-        let url = self.has_client_urls.then(|| client_url(member.1));
         Config {
-            advertise_client: url.into_iter().collect(),
+            advertise_client: vec![client_url(member.1)],
             heartbeat: self.heartbeat,
             election: self.election,
             ..settings(member, &self.addresses())

@@ -141,7 +141,6 @@ extern crate simulated_tokio as tokio;
 #[cfg(feature = "etcd-client")]
 pub mod client;
 mod cluster;
-mod deprecated;
 mod failover;
 #[doc(hidden)]
 pub mod logging;
@@ -151,7 +150,6 @@ mod settings;
 pub mod syscall_shim;
 
 pub use cluster::Cluster;
-pub use deprecated::*;
 /// Generated gRPC clients and messages of etcd's services, for tests that have no etcd client library.
 pub use gatehouse::pb;
 pub use gatehouse::platform::Channel;

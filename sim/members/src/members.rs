@@ -102,9 +102,7 @@ impl Cluster {
         let channels = members.addresses.iter();
         let channels: Vec<Channel> = channels.map(|address| connect(&[*address], None)).collect();
         let prepared = administrator.spawn(async move {
-            if self.has_client_urls {
-                wait_for_client_urls(&channels).await;
-            }
+            wait_for_client_urls(&channels).await;
             prepare(channels, self.root).await;
         });
         // The task cannot be cancelled, because its node is killed only afterwards.

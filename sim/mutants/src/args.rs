@@ -31,7 +31,7 @@ pub(crate) enum MutantsCommand {
         #[arg(value_name = "MUTANT")]
         patterns: Vec<String>,
     },
-    /// Runs a command of the simulator with one mutant, as in `with ID replay 3 --profile jwt`
+    /// Runs a command of the simulator with one mutant, as in `with ID replay jwt:3`
     With {
         /// Id of the mutant
         id: String,

@@ -13,7 +13,7 @@
 //!
 //! ```text
 //! $ cargo mutate --only src/state/auth/login.rs --plans 200 # one file or folder, or the ids of mutants
-//! $ cargo mutate with ID replay 113 --profile auth          # any command of the simulator, with one mutant
+//! $ cargo mutate with ID replay auth:113          # any command of the simulator, with one mutant
 //! $ cargo mutate report [FILE]                              # stored results
 //! ```
 //!

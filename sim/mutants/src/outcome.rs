@@ -45,11 +45,11 @@ impl PlanSequence {
 }
 
 impl fmt::Display for GeneratedPlan {
-    /// Writes the arguments that select the plan in `gatehouse-sim replay`, or the seed of the directory.
+    /// Writes the name of the run for `gatehouse-sim replay`, or the seed of the directory.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.profile {
             ETCD_DIRECTORY => write!(f, "{ETCD_DIRECTORY} {}", self.seed),
-            profile => write!(f, "{} --profile {profile}", self.seed),
+            profile => write!(f, "{profile}:{}", self.seed),
         }
     }
 }

@@ -175,7 +175,7 @@ mod tests {
         )
         .unwrap();
         let mut mutants: Vec<_> = mutants.iter().map(MutantResult::new).collect();
-        let (property, replay) = ("P6".to_owned(), "3 --profile jwt".to_owned());
+        let (property, replay) = ("P6".to_owned(), "jwt:3".to_owned());
         mutants[0].detection = Some(Detection {
             property,
             sentence: String::new(),
@@ -183,7 +183,7 @@ mod tests {
             replay,
         });
         mutants[1].executions = 9;
-        mutants[2].out_of_time = Some("1 --profile v2".to_owned());
+        mutants[2].out_of_time = Some("v2:1".to_owned());
         let equivalents = BTreeSet::from([mutants[3].name.clone()]);
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/results.json");
@@ -203,7 +203,7 @@ mod tests {
         report.print(&equivalents, &mut printed).unwrap();
         let printed = String::from_utf8(printed).unwrap();
         assert!(
-            printed.contains("found by P6 after 14 plans: replay 3 --profile jwt"),
+            printed.contains("found by P6 after 14 plans: replay jwt:3"),
             "{printed}"
         );
         let row: Vec<_> = printed.lines().last().unwrap().split_whitespace().collect();

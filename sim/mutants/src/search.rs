@@ -295,13 +295,10 @@ mod tests {
         };
         assert_eq!(
             (detection.plans, detection.replay.as_str()),
-            (146, "30 --profile default")
+            (146, "default:30")
         );
         assert_eq!(search.results[0].executions, 0);
-        assert_eq!(
-            search.results[4].out_of_time.as_deref(),
-            Some("1 --profile default")
-        );
+        assert_eq!(search.results[4].out_of_time.as_deref(), Some("default:1"));
         assert_eq!(search.failures_without_mutants.len(), 5);
     }
 

@@ -262,14 +262,9 @@ pub(crate) struct BugsCommandArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PlanSelectionArgs {
     /// Plan to run: a plan file, a scenario's name, a stored history (.jsonl), a run's name such as token-lag:1 or
-    /// disk:17, or a seed. A seed selects a generated plan, unless --scenario names the scenario to run with it
+    /// disk:17, or a seed. A seed selects a generated plan of the profile default
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
-    /// Scenario to run if the positional argument is a seed
-    #[arg(long, value_name = "NAME")]
-    pub(crate) scenario: Option<String>,
-    #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
-    pub(crate) profile: Option<FuzzProfile>,
     /// Seed with which to run a plan file [default: the first seed that the file lists]. N/EVENT:K changes the
     /// random numbers after the event number EVENT, N+POINT delays the message or server step number POINT,
     /// N%POINT preempts a call, and N=ORDER holds the steps of [race] to an order
@@ -278,33 +273,6 @@ pub(crate) struct PlanSelectionArgs {
 }
 
 impl SimulatorArgs {
-    /// Applies the profile in `--seed PROFILE:N`. `run` looks it up itself.
-    pub(crate) fn apply_seed_profile(&mut self) -> Result<(), String> {
-        let fits = match &mut self.command {
-            Some(SimulatorCommand::Fuzz(FuzzArgs { seeds, profile, .. })) => {
-                seeds.profile().is_none_or(|named| {
-                    [named, FuzzProfile::Default].contains(&std::mem::replace(profile, named))
-                })
-            }
-            Some(SimulatorCommand::Twice {
-                seeds,
-                profile,
-                files,
-                all,
-                ..
-            }) => seeds.profile().is_none_or(|named| {
-                files.is_empty() && !*all && *profile.get_or_insert(named) == named
-            }),
-            Some(SimulatorCommand::Run {
-                seeds, files, all, ..
-            }) => seeds.profile().is_none() || files.is_empty() && !*all,
-            Some(SimulatorCommand::Bugs(bugs)) => bugs.seeds.profile().is_none() || bugs.random,
-            _ => true,
-        };
-        let problem = "--seed names a generated run, so it cannot be used with scenarios or another --profile";
-        fits.then_some(()).ok_or_else(|| problem.to_owned())
-    }
-
     /// Returns the options for a baseline, if the command accepts them.
     pub(crate) fn baseline(&self) -> Option<&BaselineOptions> {
         match self.command.as_ref()? {

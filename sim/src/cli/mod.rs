@@ -27,7 +27,7 @@ use commands::{
 };
 use error::CommandError;
 use gatehouse_check::closed_stdout;
-use gatehouse_clients::abbreviate::abbreviated;
+use gatehouse_judge::abbreviate::abbreviated;
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::etcd::EtcdBuildError;
 use rustix::process::{Signal, set_parent_process_death_signal};
@@ -109,7 +109,6 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
 }
 
 fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
-    args.apply_seed_profile().map_err(CommandError::Usage)?;
     let options = args.options();
     if options.compared.end_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;

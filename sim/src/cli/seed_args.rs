@@ -1,16 +1,14 @@
 //! The arguments that select seeds, and their division into shards.
 
-use gatehouse_sim::fuzz::FuzzProfile;
-use gatehouse_sim::run_name::split_profile;
 use std::ops::RangeInclusive;
 
 /// Arguments that select the seeds to run.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "seeds_given", multiple = true)]
 pub(crate) struct SeedArgs {
-    /// Runs only this seed, or a generated run such as disk:17
-    #[arg(long, value_name = "N", conflicts_with = "seeds", value_parser = parse_seed)]
-    seed: Option<(Option<FuzzProfile>, u64)>,
+    /// Runs only this seed
+    #[arg(long, value_name = "N", conflicts_with = "seeds")]
+    seed: Option<u64>,
     /// Runs this inclusive range of seeds: 1..500 is 500 seeds
     #[arg(long, value_name = "A..B", value_parser = parse_seed_range)]
     pub(crate) seeds: Option<RangeInclusive<u64>>,
@@ -40,21 +38,11 @@ fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     Ok(first..=last)
 }
 
-fn parse_seed(word: &str) -> Result<(Option<FuzzProfile>, u64), std::num::ParseIntError> {
-    let (profile, seed) = split_profile(word);
-    Ok((profile, seed.parse()?))
-}
-
 impl SeedArgs {
-    /// Returns the profile that `--seed` names.
-    pub(crate) fn profile(&self) -> Option<FuzzProfile> {
-        self.seed?.0
-    }
-
     /// Returns the seeds given on the command line, or `None` if neither `--seed` nor `--seeds` was given.
     pub(crate) fn given(&self) -> Option<RangeInclusive<u64>> {
         self.seed
-            .map(|(_, seed)| seed..=seed)
+            .map(|seed| seed..=seed)
             .or_else(|| self.seeds.clone())
     }
 }

@@ -60,8 +60,6 @@ use workload::{
     mirror::MirrorWorkload,
 };
 
-pub use crate::deprecated::run::*;
-
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
 pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     let start = Instant::now();

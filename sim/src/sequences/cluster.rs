@@ -8,7 +8,7 @@ use gatehouse::credential::jwt::Jwt;
 use gatehouse::node::RestoredMemberConfig;
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
-use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with};
+use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with_wait_callback};
 use gatehouse::state::PasswordHash;
 use gatehouse_judge::finding::{RunFinding, SequenceStep};
 use gatehouse_judge::property::Property;
@@ -275,7 +275,9 @@ impl SequenceMember {
         let ((is_ready, ready), (exited, exit)) = (oneshot::channel(), oneshot::channel());
         *self.program.lock() = Some(Box::new(move || {
             Box::pin(async move {
-                let result = run_with(config, extras, parts, stopped, Some(is_ready)).await;
+                let result =
+                    run_with_wait_callback(config, extras, parts, stopped, Some(is_ready), &|_| ())
+                        .await;
                 // Nobody waits for the exit of a member that has been killed.
                 let _ = exited.send(result.map_err(|error| error.to_string()));
             })

@@ -26,8 +26,6 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub use crate::deprecated::shrink::*;
-
 /// Number of seeds with which the minimiser runs each candidate plan, in its first and its second phase. The second
 /// phase begins when one seed per candidate no longer finds a smaller failing plan.
 const SEEDS_PER_PHASE: [u64; 2] = [1, 5];

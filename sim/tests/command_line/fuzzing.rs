@@ -19,7 +19,7 @@ fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
     let shard = json_lines(&simulate(report.path(), &shard));
     assert_eq!(shard.len(), 1);
     assert_eq!(shard[0]["trace_hash"], lines[1]["trace_hash"]);
-    let replay = ["replay", "7", "--profile", profile, "--format", "json"];
+    let replay = ["replay", &format!("{profile}:7"), "--format", "json"];
     let again = simulate(report.path(), &replay);
     assert_eq!(json_lines(&again)[0]["trace_hash"], lines[1]["trace_hash"]);
     let twice = ["twice", "--profile", profile, "--seeds", "6..7"];
@@ -84,7 +84,7 @@ fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
 #[test]
 fn commands_exit_2_on_invalid_fuzzing_arguments() {
     let report = tempfile::tempdir().unwrap();
-    let rows: [(&[&str], &str); 8] = [
+    let rows: [(&[&str], &str); 7] = [
         (
             &["fuzz"],
             "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)",
@@ -93,13 +93,9 @@ fn commands_exit_2_on_invalid_fuzzing_arguments() {
             &["fuzz", "--seed", "1", "--profile", "disc"],
             "unknown profile; expected one of default, auth, disk",
         ),
-        (
-            &["replay", SINGLE, "--profile", "disk"],
-            "--profile requires a seed as the argument, not a plan file",
-        ),
         (&["fuzz", "--minutes", "soon"], "invalid float"),
         (
-            &["shrink", "1", "--profile", "auth"],
+            &["shrink", "auth:1"],
             "auth:1 does not fail, so there is nothing to minimise: ok",
         ),
         (&["twice", "--profile", "disk"], "--seed"),

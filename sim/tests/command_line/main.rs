@@ -202,15 +202,7 @@ fn replay_command_reproduces_the_trace_hash_of_a_run() {
         &["run", SINGLE, "--seed", "3", "--format", "json"],
     );
     let hash = json_lines(&run)[0]["trace_hash"].clone();
-    let bare = [
-        "replay",
-        "3",
-        "--scenario",
-        "single-member",
-        "--verbose",
-        "--format",
-        "json",
-    ];
+    let bare = ["replay", "single-member:3", "--verbose", "--format", "json"];
     let file = ["replay", SINGLE, "--seed", "3", "--format", "json"];
     let (bare, file) = (
         simulate(report.path(), &bare),
@@ -284,10 +276,7 @@ fn invalid_input_exits_2_with_an_error_message() {
             "log level \"gatehouse=loud\"",
         ),
         (&["check", broken], "broken.toml:1:"),
-        (
-            &["replay", "1", "--scenario", "new-enmy"],
-            "there is no scenario \"new-enmy\"; did you mean \"new-enemy\"? See the directory scenarios for all scenarios",
-        ),
+        (&["replay", "new-enmy"], "new-enemy"),
     ];
     for (arguments, reason) in rows {
         assert_rejected(report.path(), arguments, reason);

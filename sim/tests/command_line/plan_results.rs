@@ -87,28 +87,14 @@ fn own_folder_and_its_mistakes_do_not_hide_the_built_in_scenarios() {
     std::fs::write(scenarios.join("broken.toml"), "no plan").unwrap();
     for line in [
         "run race-login",
-        "replay 1 --scenario race-login",
-        "replay 1 --scenario mine",
+        "replay race-login:1",
+        "replay mine:1",
         "bugs token-activation-lag --seed 1",
     ] {
         let mut command = command(directory.path(), &Vec::from_iter(line.split(' ')));
         let output = command.current_dir(&directory).output().unwrap();
         assert_eq!(output.status.code(), Some(0), "{line}: {output:?}");
     }
-}
-
-#[test]
-fn path_of_a_scenario_works_without_the_folder_of_its_topic() {
-    let report = tempfile::tempdir().unwrap();
-    let arguments = [
-        "replay",
-        "scenarios/single-member.toml:1",
-        "--format",
-        "json",
-    ];
-    let run = simulate(report.path(), &arguments);
-    assert_eq!(run.status.code(), Some(0), "{run:?}");
-    assert_eq!(json_lines(&run)[0]["scenario"], "single-member");
 }
 
 #[test]

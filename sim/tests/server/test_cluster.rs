@@ -147,7 +147,14 @@ impl TestCluster {
                         };
                         let mut extras = OptionalMemberConfig::default();
                         extras.yields_to_defragment = true;
-                        let run = server::run_with(config, extras, parts, stopped, None);
+                        let run = server::run_with_wait_callback(
+                            config,
+                            extras,
+                            parts,
+                            stopped,
+                            None,
+                            &|_| (),
+                        );
                         run.await.unwrap();
                     }
                 })

@@ -14,8 +14,6 @@ pub(crate) use observer::{RaftMessageRpcId, TrackedRaftMessageId, TrackedRaftMes
 
 use std::time::Duration;
 
-pub use crate::deprecated::message_hooks::*;
-
 /// The simulator's decision to send, drop, delay or duplicate one raft message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageDeliveryDecision {

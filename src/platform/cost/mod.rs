@@ -1,4 +1,4 @@
-//! Simulates the time that work takes: TCP handshakes, sending bytes over a network link, and processing database rows.
+//! Simulates the time that work takes: sending bytes over a network link, and processing database rows.
 //! In a simulation, this work takes no virtual time unless the test plan sets a cost for it. A plan can also
 //! lower the member's limits. In the real build this module compiles to nothing.
 
@@ -6,25 +6,20 @@
 mod link;
 
 #[cfg(not(simulated))]
-pub(crate) use real::{
-    charge_apply, charge_connect, charge_reads, charge_rows, scaled, wait_for_reads,
-};
+pub(crate) use real::{charge_apply, charge_reads, charge_rows, scaled, wait_for_reads};
 #[cfg(simulated)]
 pub(crate) use simulated::{
-    Socket, charge_apply, charge_connect, charge_reads, charge_rows, password_speedup, scaled,
-    socket, wait_for_reads,
+    Socket, charge_apply, charge_reads, charge_rows, password_speedup, scaled, socket,
+    wait_for_reads,
 };
 #[cfg(simulated)]
 pub use simulated::{
-    limit_bandwidth, observe_apply_costs, scale_limits, set_connect_time, set_read_cost,
-    set_row_costs, speed_up_passwords,
+    limit_bandwidth, observe_apply_costs, scale_limits, set_read_cost, set_row_costs,
+    speed_up_passwords,
 };
 
 #[cfg(not(simulated))]
 mod real {
-    #[inline(always)]
-    pub(crate) async fn charge_connect() {}
-
     #[inline(always)]
     pub(crate) async fn charge_rows(_member_id: u64, _rows: usize) {}
 
@@ -61,7 +56,6 @@ mod simulated {
     thread_local! {
         static APPLY_OBSERVER: RefCell<Option<CostObserver>> = RefCell::default();
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
-        static CONNECT_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
         static READ_COST: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static READING_UNTIL: RefCell<BTreeMap<u64, Instant>> = RefCell::default();
@@ -78,19 +72,6 @@ mod simulated {
         LINKS.with_borrow_mut(|links| {
             links.insert((from, to), SimNetworkLink::new(bytes_per_second))
         });
-    }
-
-    /// Adds `time` to every TCP handshake. Without a table of links, a handshake takes no round trip.
-    pub fn set_connect_time(time: Duration) {
-        CONNECT_TIME.set(time);
-    }
-
-    /// Simulates the time that a TCP handshake takes, by sleeping for the configured duration.
-    pub(crate) async fn charge_connect() {
-        let time = CONNECT_TIME.get();
-        if !time.is_zero() {
-            tokio::time::sleep(time).await;
-        }
     }
 
     /// Sets the simulated CPU time that each member needs per database row. `costs[0]` applies to member 1, `costs[1]`

@@ -8,7 +8,6 @@ use super::{
     RedundantFlushSkippingStream,
 };
 use crate::platform::address::authority;
-use crate::platform::cost::charge_connect;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
@@ -57,7 +56,6 @@ pub(super) async fn dial(
     tls: Option<&ClientTls>,
 ) -> Result<ClientConnection, Status> {
     let connect = async {
-        charge_connect().await;
         let stream = sockets::connect(address, name)
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;

@@ -25,7 +25,7 @@ mod unsent_status;
 pub use channel::Channel;
 pub(crate) use client_address::{ClientAddress, ConnectionId};
 pub(crate) use connection_limit::ConnectionLimit;
-pub(crate) use deadline::{CallTimeout, within_deadline};
+pub(crate) use deadline::CallTimeout;
 pub use deadline::{grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
 pub(crate) use extra_call::ExtraCall;

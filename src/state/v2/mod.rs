@@ -35,8 +35,6 @@ use auth::V2AuthStore;
 use history::V2EventHistory;
 use tree::V2KeyTree;
 
-pub use crate::deprecated::state_v2::*;
-
 /// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct V2State {

@@ -223,9 +223,7 @@ fn assert_layers(folder: &str, layers: &ModuleLayerTable) {
                     let name = name
                         .split(|c: char| !c.is_alphanumeric() && c != '_')
                         .next();
-                    // Any module may re-export a deprecated item under its old path.
-                    let is_allowed =
-                        |name| [*module, "deprecated"].contains(&name) || allowed.contains(&name);
+                    let is_allowed = |name| name == *module || allowed.contains(&name);
                     if name.is_some_and(|name| !is_allowed(name)) {
                         found.push(format!("{}:{}: {}", source.path, number + 1, line.trim()));
                     }
@@ -297,7 +295,7 @@ fn simulator_modules_import_only_their_allowed_dependencies() {
             let has_module = SIMULATOR
                 .iter()
                 .any(|(module, _)| is_in_module(module, path));
-            !has_module && !["lib.rs", "main.rs", "deprecated.rs"].contains(&path)
+            !has_module && !["lib.rs", "main.rs"].contains(&path)
         })
         .collect();
     assert_none(

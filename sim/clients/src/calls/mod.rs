@@ -57,8 +57,6 @@ use std::time::Duration;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
 use tonic::{Code, Request, Status};
 
-pub use crate::deprecated::calls::*;
-
 /// The result of sending a call: the reply, and the token if the operation was a login.
 type SendResult = Result<(Reply, Option<AsciiMetadataValue>), Status>;
 

@@ -61,8 +61,6 @@ use base::{GeneratedPlanPart, part_rng};
 use table::Workload;
 use target::Target;
 
-pub use crate::deprecated::fuzz::*;
-
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = |part| part_rng(profile, seed, part);

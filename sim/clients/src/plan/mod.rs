@@ -64,8 +64,6 @@ use gatehouse_judge::record::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub use crate::deprecated::plan::*;
-
 /// Version of the plan format that this build reads and writes.
 pub const VERSION: u32 = 1;
 

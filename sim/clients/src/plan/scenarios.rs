@@ -186,19 +186,6 @@ pub fn name_of(file: &Path) -> Option<&str> {
     (is_same && !Path::new(name).is_file()).then_some(name)
 }
 
-/// Returns the file `scenarios/TOPIC/NAME.toml` if `file` is `scenarios/NAME.toml` and does not exist. Earlier releases
-/// had no folders for topics, and their paths must keep working.
-pub fn moved_file(file: &Path) -> Option<PathBuf> {
-    let (root, name) = (file.parent()?, file.file_name()?);
-    let absolute = std::path::absolute(file).ok()?;
-    if file.exists() || !absolute.parent()?.ends_with("scenarios") {
-        return None;
-    }
-    let mut files = topics(&Path::new(".").join(root)).into_iter();
-    let found = files.find(|topic| topic.join(name).is_file())?;
-    Some(root.join(found.file_name()?).join(name))
-}
-
 /// Returns the folders of `root` that hold scenarios, sorted by name.
 fn topics(root: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
@@ -237,7 +224,7 @@ fn plan_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
 }
 
 /// Loads the plans in `files`, in order. A path that does not exist is also tried as the name of a scenario, or of a
-/// plan in `scenarios/found`, and as the former path of a [moved file](moved_file).
+/// plan in `scenarios/found`.
 ///
 /// # Errors
 /// Returns the error for the first file that cannot be loaded.
@@ -251,7 +238,7 @@ fn read_file(file: PathBuf) -> Result<Scenario, ScenarioError> {
 }
 
 fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
-    let cause = match read_file(moved_file(file).unwrap_or_else(|| file.to_owned())) {
+    let cause = match read_file(file.to_owned()) {
         Err(ScenarioError::Read(cause)) => cause,
         read => return read,
     };
@@ -325,30 +312,13 @@ mod tests {
     }
 
     #[test]
-    fn every_scenario_is_found_by_its_name_and_by_its_path_without_the_topic() {
+    fn every_scenario_is_found_by_its_name() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
         let files = scenario_files(&root).unwrap();
         assert!(files.len() > 100);
         for file in files {
-            let flat = root.join(file.file_name().unwrap());
-            assert_eq!(from_file(&flat).unwrap().file, file);
             let name = file.file_stem().unwrap().to_str().unwrap();
             assert_eq!(*named(name).unwrap().plan, read(&file).unwrap());
-        }
-    }
-
-    #[test]
-    fn only_a_missing_file_of_a_directory_named_scenarios_counts_as_moved() {
-        let root = tempfile::tempdir().unwrap();
-        for path in [
-            "scenarios/a.toml",
-            "scenarios/auth/a.toml",
-            "other/auth/a.toml",
-        ] {
-            write_plan(root.path(), path);
-        }
-        for path in ["scenarios/a.toml", "scenarios/b.toml", "other/a.toml"] {
-            assert_eq!(moved_file(&root.path().join(path)), None, "{path}");
         }
     }
 }

@@ -13,16 +13,12 @@ mod mark;
 #[cfg(test)]
 mod tests;
 
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use crate::deprecated::of_history;
 pub use mark::CoveragePoint;
 
 use crate::facts::timeline::Timeline;
 use crate::record::{History, HistoryEventKind};
 use counter::CoverageCounter;
 use std::collections::BTreeMap;
-
-pub use crate::deprecated::marks_aliases::*;
 
 /// Counts how often a simulation run reached each rare situation, keyed by name. A name denotes one of two things:
 /// - a coverage point, which is a rare situation that tests should exercise;

@@ -61,8 +61,6 @@ pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 pub use watch_stream::{WatchEventMetadata, WatchResponse};
 
-pub use crate::deprecated::record_aliases::*;
-
 use crate::finding::RunFinding;
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
@@ -74,12 +72,6 @@ pub const FORMAT: &str = "gatehouse-history";
 /// Version of the history file format that this crate writes. This crate refuses to read a history file with a newer
 /// version.
 pub const FORMAT_VERSION: u32 = 1;
-
-/// Prefix that marks a [`HistoryEventKind::Fault`] event as a `--force-new-cluster` restart. In this fault, all members
-/// stop and one of them restarts with that flag. In the event's description, the number of the restarted member follows
-/// the prefix.
-#[doc(hidden)]
-pub const FORCE_NEW_CLUSTER_FAULT: &str = "force a new cluster from n";
 
 /// The [`EntryAppliedEvent::kind`] of the first log entry that a member writes when it starts with `--force-new-cluster`.
 #[doc(hidden)]

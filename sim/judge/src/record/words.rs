@@ -7,11 +7,6 @@ use crate::record::{
 use crate::support::abbreviate::abbreviated;
 use serde_json::json;
 
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use crate::deprecated::{kind, op};
-
-pub use crate::deprecated::words_aliases::*;
-
 /// Maximum number of key-value pairs that the description of one response shows.
 const PAIRS_SHOWN: usize = 3;
 

@@ -40,14 +40,10 @@ pub(crate) use verdicts::{
     is_client_only,
 };
 
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use crate::deprecated::settle;
 pub use crate::generic::linearizability::Budget;
 
 use crate::record::History;
 use solve::{LinearizationResult, solve};
-
-pub use crate::deprecated::search_aliases::*;
 
 /// Result of searching for a linearization of a history: an order of its calls that explains all responses.
 #[derive(Clone, Debug, PartialEq, Eq)]

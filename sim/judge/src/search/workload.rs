@@ -3,13 +3,8 @@
 //! Each call takes effect according to the model at one point between its request and its response, unless the response
 //! is lost. The histories contain only client observations. The generator is in [`crate::synthetic`].
 
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use crate::deprecated::{make, make_with_order};
-
 use crate::record::History;
 use crate::synthetic::{HistoryGeneratorOptions, generate_with};
-
-pub use crate::deprecated::search_workload_aliases::*;
 
 /// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]

@@ -24,9 +24,6 @@ mod scheduler;
 #[cfg(test)]
 mod tests;
 
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use crate::deprecated::synthetic_history as history;
-
 pub(crate) use options::HistoryGeneratorOptions;
 pub(crate) use scheduler::generate_with;
 

@@ -13,6 +13,7 @@ use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
 use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, plan_hash};
+use gatehouse_sim::run_name::{SimulationRunId, generated};
 use std::path::{Path, PathBuf};
 
 pub(super) enum StoredPlan {
@@ -72,10 +73,8 @@ pub(crate) fn resolve(
         return Ok(None);
     }
     let usage = |problem: &str| CommandError::Usage(format!("{}: {problem}", file.display()));
-    if selection.seed.is_some() || selection.scenario.is_some() || selection.profile.is_some() {
-        return Err(usage(
-            "a history cannot be used with --seed, --scenario or --profile",
-        ));
+    if selection.seed.is_some() {
+        return Err(usage("a history cannot be used with --seed"));
     }
     let history = load_history(&file)?;
     let (verdict, header) = (verdict_of(&history), history.header);
@@ -118,15 +117,13 @@ pub(crate) fn resolve(
         args.bug_name = Some(slug.clone());
     }
     args.general |= header.general;
-    selection.what = header.run_name();
-    let name = selection.what.parse().map_err(|it: String| usage(&it))?;
+    let name: SimulationRunId = header.run_name().parse().map_err(|it: String| usage(&it))?;
     let missing = "its plan is missing or has changed; name a plan file and --seed instead";
-    match find_plan(&file, &header).ok_or_else(|| usage(missing))? {
-        StoredPlan::Generated(profile, _) => selection.profile = Some(profile),
-        StoredPlan::Scenario => selection.scenario = Some(header.scenario),
-        StoredPlan::File(plan) => {
-            (selection.what, selection.seed) = (plan.display().to_string(), Some(name))
-        }
-    }
+    (selection.what, selection.seed) =
+        match find_plan(&file, &header).ok_or_else(|| usage(missing))? {
+            StoredPlan::Generated(profile, _) => (generated(profile, header.run_name()), None),
+            StoredPlan::Scenario => (header.scenario, Some(name)),
+            StoredPlan::File(plan) => (plan.display().to_string(), Some(name)),
+        };
     Ok(Some(verdict).filter(|it| it.kind != VerdictKind::Ok))
 }

@@ -12,12 +12,12 @@ use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
 use crate::cli::run_log;
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
 use gatehouse_check::report::report_jepsen;
-use gatehouse_clients::abbreviate::abbreviated;
-use gatehouse_judge::assess;
+use gatehouse_judge::abbreviate::abbreviated;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict_of;
 use gatehouse_sim::report::{self, CheckedRun};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -129,7 +129,7 @@ fn add_histories(
     for file in files {
         let name = file.file_name().unwrap_or_default();
         // The failing run of an edited plan may have replaced the history of a run that passed.
-        let has_failed = |history| assess(&history).verdict.kind != VerdictKind::Ok;
+        let has_failed = |history| verdict_of(&history).kind != VerdictKind::Ok;
         let is_replaced = passed.contains(name) && load_history(&file).is_ok_and(has_failed);
         let is_known = known.contains(name) && !is_replaced;
         if name.to_string_lossy().ends_with(RESULTS_SUFFIX) || has_search && is_known {

@@ -97,10 +97,6 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let generated = seed_args.profile().zip(seed_args.given());
-    let generated =
-        generated.map(|(profile, seeds)| [run_name::generated(profile, seeds.start()).into()]);
-    let files = generated.as_ref().map_or(files, |it| it);
     let mut scenarios = scenarios(files, args)?;
     let rank = |it: &Scenario| {
         RACES

@@ -94,29 +94,19 @@ fn select(
 ) -> Result<SelectedPlanAndSeed, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     let (named, what) = split_profile(&plan_args.what);
-    if named.is_some() && (plan_args.scenario.is_some() || plan_args.profile.or(named) != named) {
-        return usage(
-            "the name of a generated run cannot be used with --scenario or another --profile",
-        );
-    }
     let is_plan = |word: &str| Path::new(word).exists() || split_profile(word).0.is_some();
-    match (what.parse::<SimulationRunId>(), &plan_args.scenario) {
+    match what.parse::<SimulationRunId>() {
         // The plan of a generated run, with another seed.
-        (Ok(_), None) if named.is_some() && plan_args.seed.is_some() => {
-            SelectedPlanAndSeed::of_scenario(
-                load(plan_args.what.as_ref(), args)?,
-                plan_args.seed.clone(),
-                args,
-            )
-        }
-        (Ok(_), _) if plan_args.seed.is_some() => {
+        Ok(_) if named.is_some() && plan_args.seed.is_some() => SelectedPlanAndSeed::of_scenario(
+            load(plan_args.what.as_ref(), args)?,
+            plan_args.seed.clone(),
+            args,
+        ),
+        Ok(_) if plan_args.seed.is_some() => {
             usage("--seed cannot be used if the positional argument is a seed")
         }
-        (Ok(name), Some(scenario)) => {
-            SelectedPlanAndSeed::of_scenario(scenarios::named(scenario)?, Some(name), args)
-        }
-        (Ok(name), None) => {
-            let profile = named.or(plan_args.profile).unwrap_or_else(|| {
+        Ok(name) => {
+            let profile = named.unwrap_or_else(|| {
                 print_stderr(&format!("running default:{what}, the plan of the profile default; for another profile, write PROFILE:{what}"));
                 FuzzProfile::Default
             });
@@ -128,7 +118,7 @@ fn select(
             ))
         }
         // The argument looks like a seed, but is out of range or malformed.
-        (Err(problem), _)
+        Err(problem)
             if what.starts_with(|c: char| c.is_ascii_digit() || c == '-')
                 && !Path::new(&plan_args.what).exists()
                 && !run_name::split(&plan_args.what).is_some_and(|(plan, _)| is_plan(plan)) =>
@@ -139,13 +129,7 @@ fn select(
                 u64::MAX
             ))
         }
-        (Err(_), Some(_)) => {
-            usage("with --scenario, the positional argument must be a seed, not a plan file")
-        }
-        (Err(_), None) if plan_args.profile.is_some() => {
-            usage("--profile requires a seed as the argument, not a plan file")
-        }
-        (Err(_), None) => {
+        Err(_) => {
             let scenario = load(plan_args.what.as_ref(), args)?;
             SelectedPlanAndSeed::of_scenario(scenario, plan_args.seed.clone(), args)
         }

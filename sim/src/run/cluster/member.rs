@@ -12,7 +12,7 @@ use gatehouse::node::MemberError;
 use gatehouse::observer::NoopObserver;
 use gatehouse::platform::links::{self, LinkFaultId};
 use gatehouse::platform::{Clock, Disk, DiskActivity, SimClock, SimDisk};
-use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with};
+use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with_wait_callback};
 use gatehouse::state::{TokenLimits, Version};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
@@ -180,7 +180,7 @@ fn gatehouse_program(
             let (_stop, stopped) = watch::channel(false);
             let run = || {
                 let (config, extras) = (config.clone(), extras.clone());
-                run_with(config, extras, parts(), stopped.clone(), None)
+                run_with_wait_callback(config, extras, parts(), stopped.clone(), None, &|_| ())
             };
             let mut result = run().await;
             // Joining fails while the peers are unreachable or do not know this member yet. Retry, as an operator

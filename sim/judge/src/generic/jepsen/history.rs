@@ -131,23 +131,8 @@ impl JepsenHistory {
         input: impl Read,
         model: Option<DataModel>,
     ) -> Result<JepsenHistory, HistoryError> {
-        JepsenHistory::read_with_initial_value(file, input, model, None)
-    }
-
-    /// Like [`JepsenHistory::read`], but every register starts with `initial` instead of `nil`. The value is written in
-    /// EDN, such as `0` or `"none"`.
-    ///
-    /// # Errors
-    /// Also returns an error if `initial` is not one EDN value, or the model is `kv` or `mutex`.
-    pub fn read_with_initial_value(
-        file: &Path,
-        input: impl Read,
-        model: Option<DataModel>,
-        initial: Option<&str>,
-    ) -> Result<JepsenHistory, HistoryError> {
         let options = CheckOptions {
             model,
-            initial_value: initial.map(str::to_owned),
             ..CheckOptions::default()
         };
         JepsenHistory::read_with_options(file, input, &options)

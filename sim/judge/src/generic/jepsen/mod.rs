@@ -46,5 +46,3 @@ pub use data_model::DataModel;
 pub use format::HistoryFormat;
 pub use history::JepsenHistory;
 pub use options::CheckOptions;
-
-pub use crate::deprecated::jepsen::*;

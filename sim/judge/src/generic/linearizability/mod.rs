@@ -25,7 +25,6 @@ mod undecided;
 #[cfg(test)]
 mod tests;
 
-pub use crate::deprecated::linearizability_aliases::*;
 pub use budget::Budget;
 pub(crate) use explain::{describe_call, violation_of_calls};
 pub(crate) use history::{CallOutcome, Interval, NEVER, RecordedCall};

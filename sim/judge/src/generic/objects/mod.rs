@@ -8,7 +8,6 @@ mod mutex;
 mod register;
 mod versioned;
 
-pub use crate::deprecated::objects_aliases::*;
 pub use content::AppendableString;
 pub use key_value::{KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse};
 pub(crate) use multi_register::{MultiRegister, MultiRegisterCall, RegisterAccess};

@@ -8,8 +8,6 @@ use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-pub use crate::deprecated::summary_aliases::*;
-
 /// Maximum number of calls that get their own line of description in the summary of a verdict. Any further calls are
 /// listed only by their numbers.
 const CALL_LINES_MAX: usize = 12;

@@ -24,10 +24,7 @@ pub(super) fn search(
     interrupt: &InterruptFlag,
 ) -> BugDetectionResult {
     let start = Instant::now();
-    let profile = bugs_args
-        .seeds
-        .profile()
-        .unwrap_or(FuzzProfile::showing(bug));
+    let profile = FuzzProfile::showing(bug);
     let seeds = bugs_args.seeds.given().unwrap_or(DEFAULT_SEEDS);
     let first = *seeds.start();
     let work = |number: usize| {

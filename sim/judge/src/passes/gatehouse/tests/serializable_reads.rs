@@ -3,7 +3,7 @@
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
-use crate::judgement::assess;
+use crate::judgement::Diagnosis;
 use crate::record::HistoryEventKind;
 use crate::rules::access::staleness::RevokedAccessStats;
 
@@ -119,10 +119,13 @@ fn delay_of_a_revocation_is_measured_from_the_acknowledgement_to_the_client() {
             max_entries: 1,
             calls: 1,
         };
-        assert_eq!(assess(&history).staleness, expected);
+        assert_eq!(Diagnosis::of(&history).staleness, expected);
     }
     let (history, _) = stale_read_history(400, false, put("/app/x", "1"));
-    assert_eq!(assess(&history).staleness, RevokedAccessStats::default());
+    assert_eq!(
+        Diagnosis::of(&history).staleness,
+        RevokedAccessStats::default()
+    );
 }
 
 #[test]

@@ -16,10 +16,6 @@ mod mutations;
 #[cfg(test)]
 mod tests;
 
-#[expect(deprecated, reason = "earlier releases had these paths")]
-pub use crate::deprecated::{
-    Objection, read_history, read_history_from, read_history_unless, write_history,
-};
 pub use crate::record::FORMAT;
 pub use header::{HeaderCheck, MEMBERS_MAX};
 
@@ -88,26 +84,15 @@ pub enum HistoryError {
 /// Returns a [`HistoryError`] that describes the first problem in the file. For example, timestamps must not decrease,
 /// and every response must follow a request.
 pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
-    load_history_unless(path, &|_| None)
-}
-
-/// Reads a history from a file, but fails if the caller's function `check_header` rejects the file's header.
-///
-/// # Errors
-/// Returns the errors of [`load_history`]. If the header is rejected, the error points at the offending field.
-pub fn load_history_unless(
-    path: impl AsRef<Path>,
-    check_header: HeaderCheck<'_>,
-) -> Result<History, HistoryError> {
     let path = path.as_ref();
     let input = input_file::open(path).map_err(|cause| io_error(path, cause))?;
-    load_history_from(path, BufReader::new(input), check_header)
+    load_history_from(path, BufReader::new(input), &|_| None)
 }
 
 /// Reads a history from an open reader. `file` is the name used in error messages.
 ///
 /// # Errors
-/// Returns the errors of [`load_history_unless`].
+/// Returns the errors of [`load_history`]. If `check_header` rejects the header, the error points at the offending field.
 pub fn load_history_from(
     file: &Path,
     mut input: impl BufRead,

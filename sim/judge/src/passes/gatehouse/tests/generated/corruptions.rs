@@ -2,7 +2,7 @@
 //! not panic after random corruptions.
 
 use super::{RUNS, generate};
-use crate::judgement::{assess_briefly, verdict_of};
+use crate::judgement::{Diagnosis, verdict_of};
 use crate::model::Refusal;
 use crate::passes::gatehouse::tests::decisions::swap_entries;
 use crate::passes::gatehouse::tests::script::refused;
@@ -22,7 +22,7 @@ pub(in crate::passes::gatehouse::tests) fn assert_rejected(
     // The full check spends most of its time on explaining the violation.
     let verdict = match thorough(false, true) {
         true => verdict_of(history),
-        false => assess_briefly(history).verdict,
+        false => Diagnosis::briefly(history).finding.verdict,
     };
     assert_ne!(verdict.kind, VerdictKind::Ok, "{mutation}, seed {seed}");
 }
