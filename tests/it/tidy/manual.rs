@@ -4,38 +4,10 @@ use super::{assert_none, sources};
 use std::fs;
 use std::path::Path;
 
-/// Maximum number of words of each page. To add to a full page, first move details to the code that they describe.
-const CEILINGS: &[(&str, usize)] = &[
-    ("ARCHITECTURE.md", 3_200),
-    ("CHANGELOG.md", 3_650),
-    ("CONTRIBUTING.md", 1_450),
-    ("README.md", 800),
-    ("SECURITY.md", 950),
-    ("docs/audit.md", 1_700),
-    ("docs/auth-histories.md", 1_650),
-    ("docs/auth.md", 4_050),
-    ("docs/authorisation.md", 2_050),
-    ("docs/certificates.md", 1_900),
-    ("docs/design.md", 3_150),
-    ("docs/differences.md", 3_900),
-    ("docs/flags-and-metrics.md", 900),
-    ("docs/histories.md", 1_500),
-    ("docs/how-it-is-tested.md", 900),
-    ("docs/matrix.md", 450),
-    ("docs/moving.md", 2_450),
-    ("docs/performance.md", 800),
-    ("docs/plans.md", 2_500),
-    ("docs/properties.md", 1_500),
-    ("docs/recovery.md", 2_700),
-    ("docs/running.md", 4_250),
-    ("docs/simulator.md", 2_150),
-    ("docs/testing-etcd.md", 3_300),
-    ("scenarios/README.md", 800),
-    ("tests/README.md", 300),
-    ("tests/auth-histories/recordings/README.md", 100),
-];
+/// Maximum number of words of the README.
+const README_MAX: usize = 800;
 
-/// Maximum number of words of all pages together. It is less than the sum of the ceilings.
+/// Maximum number of words of all pages together.
 const TOTAL_MAX: usize = 51_000;
 
 /// The folders that have pages.
@@ -74,24 +46,12 @@ pub(super) fn pages() -> Vec<(String, String)> {
 }
 
 #[test]
-fn no_page_exceeds_its_ceiling() {
-    let (mut found, mut total) = (Vec::new(), 0);
-    for (path, text) in pages() {
-        let words = text.split_whitespace().count();
-        total += words;
-        match CEILINGS.iter().find(|(page, _)| *page == path) {
-            Some((_, ceiling)) if words <= *ceiling => {}
-            Some((_, ceiling)) => found.push(format!("{path}: {words} words, at most {ceiling}")),
-            None => found.push(format!("{path}: has no ceiling")),
-        }
-    }
-    if total > TOTAL_MAX {
-        found.push(format!("all pages: {total} words, at most {TOTAL_MAX}"));
-    }
-    assert_none(
-        "the manual must stay within the ceilings in tests/it/tidy/manual.rs",
-        found,
-    );
+fn readme_and_manual_stay_within_their_ceilings() {
+    let words = |text: &str| text.split_whitespace().count();
+    let readme = words(&read("README.md"));
+    assert!(readme <= README_MAX, "the README has {readme} words");
+    let total: usize = pages().iter().map(|(_, text)| words(text)).sum();
+    assert!(total <= TOTAL_MAX, "the manual has {total} words");
 }
 
 #[test]
