@@ -415,7 +415,7 @@ fn history_stands_for_its_run_until_its_plan_changes() {
             "race-revoked-write --seed 1+13 --bug check-at-api-layer/a",
             "race-revoked-write-1-d13-check-at-api-layer-a.jsonl",
         ),
-        ("1 --profile v2", "fuzz-v2-1.jsonl"),
+        ("v2:1", "fuzz-v2-1.jsonl"),
         (&format!("{} --seed 3", file("mine-3.toml")), "mine-3.jsonl"),
     ] {
         let hash = |what: &str| {
