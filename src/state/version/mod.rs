@@ -32,8 +32,11 @@ impl Version {
     /// `--strict-reconfig-check=false` takes effect, and a compaction does not change the result of HashKV.
     pub const V0_5: Version = Version::new(0, 5);
 
+    /// Gatehouse 0.9. Its changes are listed in `docs/running.md`.
+    pub const V0_6: Version = Version::new(0, 6);
+
     /// The newest version that this build supports. A release raises it only if members must agree on a change.
-    pub const CURRENT: Version = Version::V0_5;
+    pub const CURRENT: Version = Version::V0_6;
 
     /// Marks a restored store that has not applied a command yet. No cluster can ever have this version.
     pub(super) const RESTORED: Version = Version::new(0, 7);

@@ -5,12 +5,13 @@ use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
 /// The server versions that simulated members can run.
-const KNOWN_VERSIONS: [Version; 5] = [
+const KNOWN_VERSIONS: [Version; 6] = [
     Version::OLDEST,
     Version::V0_2,
     Version::V0_3,
     Version::V0_4,
     Version::V0_5,
+    Version::V0_6,
 ];
 
 impl Plan {
