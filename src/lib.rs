@@ -70,6 +70,8 @@ pub use hooks::mutant;
 pub use hooks::observer;
 #[doc(hidden)]
 pub use hooks::{message_hooks, planted, preemption, window};
+#[doc(hidden)]
+pub use wire::entry::{decode as decode_entry, encode as encode_entry};
 
 #[cfg(test)]
 #[path = "../sim/tests/size/mod.rs"]

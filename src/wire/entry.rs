@@ -70,7 +70,8 @@ impl From<MalformedRequest> for EntryDecodeError {
     }
 }
 
-pub(crate) fn encode(command: &Command) -> Bytes {
+/// Encodes a command as the data of a raft log entry.
+pub fn encode(command: &Command) -> Bytes {
     let request = pb::InternalRaftRequest {
         header: Some(header_to_pb(command.request_id, &command.caller)),
         op: Some(op_to_pb(&command.op)),
@@ -91,7 +92,7 @@ pub(crate) fn encode(command: &Command) -> Bytes {
 ///
 /// # Errors
 /// Returns an [`EntryDecodeError`] if the entry is malformed or has a newer format.
-pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
+pub fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     match entry.first() {
         None => return Err(malformed("it is empty")),
         Some(&VERSION) => {}

@@ -142,6 +142,7 @@ impl ValidatedArgs {
                 true => log_lines::to_stderr,
                 false => log_lines::to_stderr_with_seed,
             }),
+            observer: None,
             inspect_at: None,
             loop_limit: None,
             etcd: self.etcd.clone(),

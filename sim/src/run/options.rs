@@ -1,6 +1,7 @@
 //! The settings of a run.
 
 use crate::etcd::Etcd;
+use gatehouse::observer::Observer;
 use gatehouse::planted::Bug;
 use gatehouse_clients::findings::PLAN;
 use gatehouse_judge::live::covers;
@@ -29,6 +30,8 @@ pub struct RunOptions {
     pub keep_trace: bool,
     /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
+    /// Observer that gets the events of all members, through [`Observer::observe`] only.
+    pub observer: Option<Arc<dyn Observer>>,
     /// Virtual time at which to capture each member's state. The states are returned in `RunDiagnostics::members`.
     pub inspect_at: Option<Duration>,
     /// CPU time after which a run that records no event is reported as an endless loop. The default is one minute.

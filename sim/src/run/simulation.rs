@@ -148,6 +148,9 @@ impl<'r> Simulation<'r> {
 
 fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
     let recorder = HistoryRecorder::default();
+    if let Some(observer) = options.observer.clone() {
+        recorder.add_listener(Arc::new(move |_, event| observer.observe(event)));
+    }
     if options.keep_trace {
         recorder.keep_trace();
     }

@@ -12,6 +12,7 @@ mod orders;
 mod own_scenarios;
 mod pages;
 mod races;
+mod recorded_logs;
 mod revocation_table;
 mod shrinking;
 #[path = "../size/mod.rs"]

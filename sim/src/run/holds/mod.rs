@@ -74,7 +74,7 @@ impl Holds {
         set_hold_fn(Some(Box::new(move |raft_id, point| {
             at_points.upgrade()?.at_server(raft_id, point)
         })));
-        recorder.set_listener(Arc::new(move |member, event| {
+        recorder.add_listener(Arc::new(move |member, event| {
             if let Some(holds) = observer.upgrade() {
                 holds.observe(member, event);
             }

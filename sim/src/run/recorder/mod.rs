@@ -116,7 +116,7 @@ pub(crate) struct RecordedRun {
     messages: Option<RaftMessageLog>,
     /// Term and member number of the current leader, if there is one.
     leader: Option<(u64, u64)>,
-    listener: Option<EventListener>,
+    listeners: Vec<EventListener>,
 }
 
 /// Gets each event of a member, with that member's number, after the history has it.
@@ -285,8 +285,8 @@ impl HistoryRecorder {
         }
     }
 
-    pub(crate) fn set_listener(&self, listener: EventListener) {
-        self.record().listener = Some(listener);
+    pub(crate) fn add_listener(&self, listener: EventListener) {
+        self.record().listeners.push(listener);
     }
 
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
@@ -502,8 +502,8 @@ impl Observer for MemberEventRecorder {
 
     fn observe(&self, event: ObservedEvent<'_>) {
         self.record_event(event);
-        let listener = self.recorder.record().listener.clone();
-        if let Some(listener) = listener {
+        let listeners = self.recorder.record().listeners.clone();
+        for listener in listeners {
             listener(self.member, event);
         }
     }
