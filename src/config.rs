@@ -20,6 +20,12 @@ pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 /// only on raft ticks, which are one heartbeat interval apart. The lifetime must therefore span several ticks.
 pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 
+/// Default limit on how far the state from which a member with users serves keys or a backup may be out of date.
+pub const STALENESS_DEFAULT: Duration = Duration::from_secs(1);
+
+/// Value of [`OptionalMemberConfig::max_staleness`] that sets no limit, as in etcd.
+pub const STALENESS_OFF: Duration = Duration::MAX;
+
 /// Largest value, in bytes, to which the request size limit can be set.
 ///
 /// Raft sends a log entry as a single message. That message must be small enough that heartbeats still reach the peers
@@ -258,8 +264,8 @@ pub struct OptionalMemberConfig {
     /// Whether leases keep their remaining time when this member becomes the leader or restarts. Otherwise they get
     /// their full TTL again. All members should use the same value.
     pub lease_checkpoints: bool,
-    /// Limit on how far the state that decides a call may be out of date when the call begins (`--max-staleness`). With a
-    /// limit, serializable reads fail without a quorum too.
+    /// Limit on how far the state that decides any call may be out of date when the call begins (`--max-staleness`), or
+    /// [`STALENESS_OFF`]. With `None`, [`STALENESS_DEFAULT`] applies.
     pub max_staleness: Option<Duration>,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpEndpointConfig,

@@ -36,7 +36,7 @@ use duration::duration;
 use error::ArgsError;
 use gatehouse::config::{
     Config, OptionalMemberConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
-    TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchServiceConfig,
+    STALENESS_OFF, TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchServiceConfig,
 };
 use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsVersionsAndCipherSuites};
 use gatehouse::state::{ParseVersionError, Version};
@@ -201,9 +201,9 @@ pub(crate) struct Args {
     #[arg(long, env = "ETCD_WATCH_AUTH", default_value = "changes")]
     watch_auth: WatchAuthMode,
 
-    /// Decide no call from a state that is more than this far out of date, such as 1s, so that a revocation holds at this
-    /// member within that time; serializable reads then fail without a quorum. 0s is the strictest limit; by default, there is none.
-    #[arg(long, env = "ETCD_MAX_STALENESS", value_name = "DURATION", value_parser = duration::duration)]
+    /// Decide no call from a state that is more than this far out of date, so that a revocation holds at this member within
+    /// that time; 0s is the strictest limit, and `off` sets none, as in etcd [default: 1s for keys and backups, if a user exists].
+    #[arg(long, env = "ETCD_MAX_STALENESS", value_name = "DURATION", value_parser = max_staleness)]
     max_staleness: Option<Duration>,
 
     /// Interval between progress notifications for an idle watch that requested them; a number without a unit means
@@ -420,6 +420,13 @@ fn parse_emulated_version(text: &str) -> Result<Version, String> {
     Err(format!(
         "must be a cluster version between {oldest} and {own}"
     ))
+}
+
+fn max_staleness(text: &str) -> Result<Duration, String> {
+    match text {
+        "off" => Ok(STALENESS_OFF),
+        _ => duration(text).map_err(|reason| format!("{reason}, or off")),
+    }
 }
 
 fn progress_interval(text: &str) -> Result<Duration, String> {

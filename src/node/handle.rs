@@ -248,20 +248,6 @@ impl Node {
         Ok(view)
     }
 
-    /// Returns a view that was less than `age` out of date when this call began. Waits at a barrier if the last one began
-    /// longer ago.
-    pub(crate) async fn recent_view(
-        &self,
-        age: Duration,
-        deadline: Instant,
-    ) -> Result<Arc<ReadView>, NodeError> {
-        match self.shared().last_barrier.is_within(age) {
-            true => Ok(self.view()),
-            // Boxed, so that it does not enlarge the future of every call.
-            false => Box::pin(self.barrier(deadline)).await,
-        }
-    }
-
     /// Returns a snapshot of the state that is recent enough for a linearizable read.
     ///
     /// Unlike [`Node::barrier`], this method makes no ReadIndex request in a single-member cluster. None is needed

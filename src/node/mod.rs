@@ -29,6 +29,7 @@ mod member;
 mod open_store;
 mod peer;
 mod proposal;
+mod recent_view;
 mod recovery;
 mod root_password;
 mod self_check;

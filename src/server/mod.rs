@@ -11,7 +11,7 @@ use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers
 use crate::audit::AuditLog;
 use crate::config::{
     AutoCompactionRetention, Config, CorruptionCheckConfig, HttpEndpointConfig,
-    OptionalMemberConfig, PasswordHash,
+    OptionalMemberConfig, PasswordHash, STALENESS_OFF,
 };
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
@@ -62,7 +62,7 @@ pub async fn run_with_wait_callback(
     let opened = extras.audit.as_ref().map(open).transpose();
     let (audit, _writer) = opened.map_err(MemberError::Disk)?.unzip();
     let audit = audit.unwrap_or_default();
-    if let Some(limit) = extras.max_staleness {
+    if let Some(limit) = extras.max_staleness.filter(|it| *it != STALENESS_OFF) {
         tracing::info!(
             ?limit,
             "--max-staleness is set: all calls need a recent quorum"

@@ -530,6 +530,11 @@ impl State {
         self.auth.enabled()
     }
 
+    /// Whether a user of the v3 or the v2 API exists, even if auth is disabled.
+    pub(crate) fn has_users(&self) -> bool {
+        self.auth.has_users() || self.v2().has_users()
+    }
+
     /// Whether checking permissions key by key is unnecessary for `caller`. This is true in two cases:
     /// - The caller may access all keys.
     /// - The caller's credential is missing or invalid, so its request is rejected whichever keys it names.

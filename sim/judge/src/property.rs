@@ -267,10 +267,10 @@ properties! {
     Settings = "settings", "undecided: etcd rejects the settings";
     Host = "host", "undecided: this machine cannot run etcd";
     /// With `max_staleness_ms`, no call is decided from a state that was more than that far out of date when the call
-    /// began.
+    /// began. Without the setting, the bound is one second, and covers keys and backups from a state with a user.
     P37 = "P37", "bounded staleness",
         "a member decided a call from a state that was too far out of date",
-        "with `--max-staleness`, the state that decides a call was at most that far out of date when the call began";
+        "the state that decides a call meets the bound on staleness when the call begins";
     /// A call that is sent to a member after its removal has no effect.
     P38 = "P38", "removed members",
         "a removed member wrote to the log",

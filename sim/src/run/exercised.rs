@@ -102,7 +102,7 @@ pub(super) fn exercised(
         checks(ExtraCheck::Metrics) || checks(ExtraCheck::Log),
     );
     scan.note(Property::P28, checks(ExtraCheck::InvalidRequests));
-    scan.note(Property::P37, plan.cluster.max_staleness_ms.is_some());
+    scan.note(Property::P37, plan.cluster.staleness_bound_ms().is_some());
     let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
     scan.note(
         Property::P38,

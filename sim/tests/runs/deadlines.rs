@@ -22,7 +22,7 @@ const LEASES: PlanFilter = |plan| calls(plan, |op| matches!(op, Op::LeaseTimeToL
 const RENEWALS: PlanFilter =
     |plan| calls(plan, |op| matches!(op, Op::LeaseKeepAlive { .. })) && !LEASES(plan);
 const IDLE_TOKENS: PlanFilter = |plan| plan.tokens.ttl_ms < 60_000;
-const STALENESS: PlanFilter = |plan| plan.cluster.max_staleness_ms.is_some();
+const STALENESS: PlanFilter = |plan| plan.cluster.staleness_bound_ms().is_some();
 const STREAMS: PlanFilter = |plan| WATCHES(plan) || LOCKS(plan);
 
 /// The bugs about a deadline. The filters save the time of plans that lack the bug's feature.

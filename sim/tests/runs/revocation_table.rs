@@ -1,5 +1,6 @@
 //! Compares the table "When a revocation takes effect" of `docs/auth.md` with what the callers of the matrix get.
 
+use gatehouse_judge::Diagnosis;
 use gatehouse_sim::matrix::{Cell, Credential, Phase, Staleness, State};
 use gatehouse_sim::run::{CellAnswer, RunOptions, run};
 
@@ -10,12 +11,13 @@ type Row = (&'static str, fn(&Cell) -> bool, &'static [&'static str]);
 const ROWS: [Row; 14] = [
     ("a write, a linearizable read", |_| false, &[]),
     ("lease, lock, election", |_| false, &[]),
-    ("a serializable read or MemberList", |it| is_new(it) && is_local(it) && is_stale(it), &[
-        "serializable-get--role-revoked--cut-off--after--simple", "serializable-txn--role-revoked--lagging--after--jwt",
-        "serializable-range-stream--role-revoked--deposed--after--simple", "serializable-member-list--user-deleted--cut-off--after--simple",
-        "status--user-deleted--cut-off--after--simple", "watch--role-revoked--cut-off--after--simple",
+    ("a serializable read, a new watch", |it| is_new(it) && reads_keys(it) && is_stale(it, &[State::Lagging]), &[
+        "serializable-get--role-revoked--lagging--after--simple", "serializable-txn--role-revoked--lagging--after--jwt",
+        "serializable-range-stream--role-revoked--lagging--after--simple", "watch--role-revoked--lagging--after--simple",
     ]),
-    ("a backup from a member", |it| is_new(it) && (it.call.name, it.change.name) == ("snapshot", "auth-enabled") && is_stale(it), &["snapshot--auth-enabled--cut-off--after--simple"]),
+    ("Status, a serializable MemberList", |it| is_new(it) && is_diagnosis(it) && is_stale(it, &BEHIND), &[
+        "serializable-member-list--user-deleted--cut-off--after--simple", "status--user-deleted--cut-off--after--simple",
+    ]),
     ("v2 requests", |_| false, &[]),
     ("an open watch, Observe", |_| false, &[]),
     ("a waiting Lock or Campaign", |_| false, &[]),
@@ -33,7 +35,7 @@ const ROWS: [Row; 14] = [
 /// Phrases with which a row lets a call succeed after the change.
 const LASTING: [&str; 7] = [
     "Access lasts",
-    "The backup has the password hashes",
+    "after a second",
     "runs to its end",
     "A call that was accepted may finish",
     "continues",
@@ -45,18 +47,32 @@ fn is_new(cell: &Cell) -> bool {
     !cell.has_call_first()
 }
 
-fn is_local(cell: &Cell) -> bool {
-    cell.call.name.starts_with("serializable")
-        || ["status", "watch", "second-watch"].contains(&cell.call.name)
+fn is_diagnosis(cell: &Cell) -> bool {
+    ["status", "serializable-member-list"].contains(&cell.call.name)
 }
 
-/// Whether the member can lack the change, and may then serve from its state. It would lag for longer than the bound.
-fn is_stale(cell: &Cell) -> bool {
-    let is_behind = matches!(
-        cell.state,
-        State::Lagging | State::CutOff | State::Deposed | State::Restarted
-    );
-    is_behind && cell.staleness == Staleness::Unbounded
+/// Whether the member can answer the call with keys from its own state.
+fn reads_keys(cell: &Cell) -> bool {
+    cell.call.name.starts_with("serializable") && !is_diagnosis(cell)
+        || ["watch", "second-watch"].contains(&cell.call.name)
+        || (cell.call.name, cell.change.name) == ("snapshot", "auth-enabled")
+}
+
+/// The states in which a member can lack the change. Only a lagging one has had a quorum within the last second.
+const BEHIND: [State; 4] = [
+    State::Lagging,
+    State::CutOff,
+    State::Deposed,
+    State::Restarted,
+];
+
+/// Whether the member may serve from a state that lacks the change. By default, it may in the states `by_default`.
+fn is_stale(cell: &Cell, by_default: &[State]) -> bool {
+    match cell.staleness {
+        Staleness::Default => by_default.contains(&cell.state),
+        Staleness::Unbounded => BEHIND.contains(&cell.state),
+        _ => false,
+    }
 }
 
 /// Returns the rows that let access last, after checking that [`ROWS`] has those of the manual.
@@ -117,7 +133,7 @@ pub(super) fn unexcused(allowed: &[Cell]) -> Vec<String> {
 #[test]
 fn each_access_that_a_row_lets_last_does_last() {
     for name in lasting_rows().iter().flat_map(|row| row.2) {
-        let cell = Cell::named(&format!("{name}--grpc--unbounded")).unwrap();
+        let cell = Cell::named(&format!("{name}--grpc--default")).unwrap();
         let mut control = control(&cell);
         if cell.change.name == "new-password" {
             control.credential = Credential::SimpleToken;
@@ -128,15 +144,52 @@ fn each_access_that_a_row_lets_last_does_last() {
 }
 
 #[test]
+fn member_that_is_cut_off_serves_keys_to_a_revoked_caller_only_without_a_bound() {
+    for name in [
+        "serializable-get--user-deleted--cut-off",
+        "serializable-txn--role-revoked--deposed",
+        "serializable-range-stream--role-revoked--cut-off",
+        "watch--role-revoked--cut-off",
+        "snapshot--auth-enabled--cut-off",
+    ] {
+        let is_allowed = ["default", "unbounded"].map(|staleness| {
+            let cell = Cell::named(&format!("{name}--after--simple--grpc--{staleness}"));
+            answer(&cell.unwrap()).unwrap() == CellAnswer::Allowed
+        });
+        assert_eq!(is_allowed, [false, true], "{name}");
+    }
+}
+
+#[test]
+fn checker_reports_a_member_that_ignores_the_default_bound() {
+    for name in [
+        "serializable-get--user-deleted",
+        "watch--role-revoked",
+        "snapshot--auth-enabled",
+    ] {
+        let cell = |staleness| {
+            Cell::named(&format!(
+                "{name}--cut-off--after--simple--grpc--{staleness}"
+            ))
+            .unwrap()
+        };
+        let mut history = run(&cell("unbounded").plan().into(), 1, &RunOptions::default()).history;
+        history.header.limits = Some(cell("default").plan().time_limits());
+        let verdict = Diagnosis::briefly(&history).finding.verdict;
+        assert_eq!(verdict.property.as_deref(), Some("P37"), "{name}");
+    }
+}
+
+#[test]
 fn access_that_no_row_allows_is_reported() {
-    let names = ["put", "status"]
-        .map(|call| format!("{call}--user-deleted--cut-off--after--simple--grpc--unbounded"));
+    let names = ["put", "serializable-get", "status"]
+        .map(|call| format!("{call}--user-deleted--cut-off--after--simple--grpc--default"));
     let cells = names.each_ref().map(|it| Cell::named(it).unwrap());
-    assert_eq!(unexcused(&cells), names[..1]);
+    assert_eq!(unexcused(&cells), names[..2]);
 }
 
 #[test]
 fn deposed_leader_tells_a_revoked_user_nothing_about_a_learner() {
-    let cell = Cell::named("member-promote--role-revoked--deposed--after--simple--grpc--unbounded");
+    let cell = Cell::named("member-promote--role-revoked--deposed--after--simple--grpc--default");
     assert_eq!(answer(&cell.unwrap()), Some(CellAnswer::Denied));
 }

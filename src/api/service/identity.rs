@@ -48,7 +48,7 @@ impl Api {
         call: &CallContext,
         view: Arc<ReadView>,
     ) -> Result<ResolvedCaller, ApiError> {
-        let view = match self.max_staleness {
+        let view = match self.explicit_staleness() {
             Some(_) if planted(Bug::MaxStalenessA) && !view.state.auth_enabled() => view,
             Some(bound) => {
                 drop(view);

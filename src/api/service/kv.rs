@@ -193,7 +193,7 @@ impl Api {
             RangeOrReadOnlyTxn::Txn(txn) => AuditedRequestResources::txn(txn),
         });
         if serializable {
-            let resolved = self.resolve(call, self.node.view()).await?;
+            let resolved = self.resolve_for_keys(call).await?;
             return self
                 .planted_split_check_from_read(call, resolved, read_request)
                 .await;

@@ -22,6 +22,7 @@ mod planted_bugs;
 mod planted_identity_slot;
 mod queue;
 mod range_stream;
+mod staleness;
 pub(super) mod startup;
 mod token_validity;
 pub(super) mod v2;

@@ -4,7 +4,7 @@ use super::flag::{
     ALL, BEFORE_4, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, ignored, rejected, renamed,
     supported,
 };
-use super::value::FlagValueType::{Bool, Count, Duration, List, Text};
+use super::value::FlagValueType::{Bool, Count, List, Text};
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[FlagDefinition] = &[
@@ -43,5 +43,5 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("bcrypt-cost", ALL, Count).with_zero_as_default(),
     supported("cors", ALL, List),
     supported("host-whitelist", ALL, List),
-    supported("max-staleness", GATEHOUSE_ONLY, Duration),
+    supported("max-staleness", GATEHOUSE_ONLY, Text),
 ];

@@ -129,6 +129,10 @@ impl AuthStore {
         self.permissions.planted_clear();
     }
 
+    pub(super) fn has_users(&self) -> bool {
+        !self.users.is_empty()
+    }
+
     /// Returns the users in their stored form.
     pub(super) fn users(&self) -> BTreeMap<UserName, UserRecord> {
         self.users

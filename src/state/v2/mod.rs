@@ -162,6 +162,10 @@ impl V2State {
         self.meta.index
     }
 
+    pub(in crate::state) fn has_users(&self) -> bool {
+        !self.auth.users.is_empty()
+    }
+
     /// Whether v2 auth is enabled.
     pub fn auth_enabled(&self) -> bool {
         self.auth.enabled

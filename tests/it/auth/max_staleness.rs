@@ -1,4 +1,4 @@
-//! Tests `--max-staleness` on three members. One of them misses a change that ends access, and then gets every RPC and route.
+//! Tests the bounds on staleness on three members. One of them misses a change that ends access, and then gets every RPC and route.
 
 use crate::auth::access_table::send_call;
 use crate::client::{GrpcTestClient, block_on};
@@ -63,6 +63,46 @@ fn paused_member_grants_no_revoked_access() {
 #[test]
 fn paused_member_grants_no_anonymous_access_after_auth_enable() {
     run(Fault::Pause, false);
+}
+
+#[test]
+fn by_default_member_with_users_needs_a_quorum_only_for_keys_and_backups() {
+    let answers = |flags: &[&str], has_users: bool| {
+        let flags = [
+            flags,
+            &[
+                "--enable-v2",
+                "--v2-auth=receiver",
+                "--election-timeout=500",
+            ],
+        ];
+        let mut cluster = GatehouseCluster::start(2, &flags.concat());
+        let address = cluster.members[0].address();
+        v2_as_root(&address, "PUT /v2/keys/k?value=v", "");
+        if has_users {
+            etcdctl(&address, "user add root --no-password");
+        }
+        cluster.members[1].kill();
+        thread::sleep(Duration::from_secs(1));
+        let caller = &Caller::anonymous(&address);
+        thread::scope(|scope| {
+            let v3 = [
+                "kv/range",
+                "kv/txn",
+                "maintenance/snapshot",
+                "maintenance/status",
+                "cluster/member/list",
+            ];
+            let v3 = v3.map(|path| scope.spawn(move || caller.gateway_allows(path, GATEWAY_BODY)));
+            let v2 = [V2_REQUESTS[0], "GET /v2/members", "GET /livez"];
+            let v2 = v2.map(|request| scope.spawn(move || caller.v2_status(request) == 200));
+            Vec::from_iter(v3.into_iter().chain(v2).map(|it| it.join().unwrap()))
+        })
+    };
+    let bounded = [false, false, false, true, true, false, true, true];
+    assert_eq!(answers(&[], true), bounded);
+    assert_eq!(answers(&[], false), [true; 8]);
+    assert_eq!(answers(&["--max-staleness=off"], true), [true; 8]);
 }
 
 fn run(fault: Fault, starts_with_auth: bool) {

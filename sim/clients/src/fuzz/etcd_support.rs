@@ -191,7 +191,10 @@ pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
         (plan.greedy.is_some(), "greedy clients"),
         (!plan.tuning.is_empty(), "tuning values"),
         (cluster.tls, "TLS"),
-        (cluster.max_staleness_ms.is_some(), "a limit on staleness"),
+        (
+            cluster.staleness_bound_ms().is_some(),
+            "a limit on staleness",
+        ),
         (
             cluster.quota_bytes.is_some(),
             "`cluster.quota_bytes` (etcd has `etcd.quota_kib`)",

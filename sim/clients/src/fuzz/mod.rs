@@ -56,7 +56,7 @@ pub use live::{
 pub use live_plans::{generate_live_plan, live_plan};
 pub use profile::FuzzProfile;
 
-use crate::plan::Plan;
+use crate::plan::{MaxStaleness, Plan};
 use base::{GeneratedPlanPart, part_rng};
 use table::Workload;
 use target::Target;
@@ -112,7 +112,11 @@ fn plan_without_extra_checks(profile: FuzzProfile, seed: u64) -> Plan {
     costs::add_moderate(&mut plan, &mut rng(GeneratedPlanPart::Costs));
     let staleness = &mut rng(GeneratedPlanPart::Staleness);
     if staleness.chance(MAX_STALENESS_SHARE) {
-        plan.cluster.max_staleness_ms = Some((1 << staleness.between(0, 12)) - 1);
+        plan.cluster.max_staleness_ms = Some(MaxStaleness::Ms((1 << staleness.between(0, 12)) - 1));
+    } else if staleness.chance(UNBOUNDED_SHARE) {
+        plan.cluster
+            .max_staleness_ms
+            .get_or_insert(MaxStaleness::Off);
     }
     topics::audit::add(profile, &mut plan, &mut rng(GeneratedPlanPart::Audit));
     plan
@@ -120,3 +124,6 @@ fn plan_without_extra_checks(profile: FuzzProfile, seed: u64) -> Plan {
 
 /// Fraction of the plans that set `--max-staleness`, whatever their workload.
 const MAX_STALENESS_SHARE: f64 = 0.15;
+
+/// Fraction of the other plans that switch the bound off, so that members also serve from very stale states.
+const UNBOUNDED_SHARE: f64 = 0.3;

@@ -160,11 +160,13 @@ axis! {
 }
 
 axis! {
-    /// Whether the members run with `--max-staleness`.
+    /// The members' `--max-staleness`.
     Staleness {
         /// Without the flag.
-        Unbounded = "unbounded",
-        /// With the flag.
+        Default = "default",
+        /// With a bound for all calls.
         Bounded = "bounded",
+        /// With `off`.
+        Unbounded = "unbounded",
     }
 }

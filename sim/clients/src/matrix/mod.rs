@@ -76,6 +76,8 @@ pub fn all_that(can_run: impl Fn(&Cell) -> bool) -> Vec<Cell> {
                 let (column, time) = (state as usize, phase as usize);
                 let first_transport = row / 3 + layer + column / 2;
                 let first_staleness = row / 4 + layer / 2 + column / 4 + time;
+                // Half of the cells have the default settings.
+                let with_flag = [Staleness::Bounded, Staleness::Unbounded][(row + layer) % 2];
                 let possible =
                     Vec::from_iter(Credential::ALL.into_iter().filter_map(|credential| {
                         let variants = (0..4).map(|turn| Cell {
@@ -85,7 +87,8 @@ pub fn all_that(can_run: impl Fn(&Cell) -> bool) -> Vec<Cell> {
                             phase,
                             credential,
                             transport: Transport::ALL[(first_transport + turn) % 2],
-                            staleness: Staleness::ALL[(first_staleness + turn / 2) % 2],
+                            staleness: [Staleness::Default, with_flag]
+                                [(first_staleness + turn / 2) % 2],
                         });
                         variants
                             .into_iter()

@@ -225,6 +225,7 @@ impl Cell {
             (!has_jwts && self.change.name == "token-expired", format!("tokens.ttl_ms={SIMPLE_TTL_MS}")),
             (self.credential == Credential::Certificate, "cluster.tls=true".to_owned()),
             (self.staleness == Staleness::Bounded, "cluster.max_staleness_ms=100".to_owned()),
+            (self.staleness == Staleness::Unbounded, "cluster.max_staleness_ms='off'".to_owned()),
             (needs_learner || self.state == State::Joined, format!("cluster.spares={}", 1 + u8::from(needs_learner))),
             (self.state == State::CaughtUp, "cluster.snapshot_count=4".to_owned()),
             // Otherwise the entries would wait on the connection, and make the snapshot unnecessary.

@@ -14,14 +14,14 @@ fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
     let is_new = cell.phase == Phase::After || cell.call.kind == Kind::Reuse;
     let is_telling = match cell.state {
         State::Leader | State::Follower | State::Joined => true,
-        State::Lagging if cell.staleness == Staleness::Bounded => false,
+        State::Lagging if cell.staleness != Staleness::Default => false,
         _ => is_new && cell.revokes_access(),
     };
     covered.extend(is_telling.then_some([call, state, ""]));
     // A change of a role passes more checks than one of a token, and a caller from before auth was enabled passes none.
     let needs_role = !matches!(cell.call.requirement(), Open | Known) && call != "user-get";
     let is_deepest = cell.change.is_about_roles() || !needs_role && change != "auth-enabled";
-    let is_stale = cell.staleness == Staleness::Unbounded
+    let is_stale = cell.staleness == Staleness::Default
         && matches!(cell.state, State::Lagging | State::CutOff | State::Deposed);
     if is_new && is_stale && is_deepest {
         covered.extend(cell.change.is_gain.then_some([call, "stale", "gain"]));

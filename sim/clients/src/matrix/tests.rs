@@ -47,7 +47,7 @@ fn rotating_value_meets_every_call_and_every_pair_of_change_and_state() {
     let (cells, mut possible) = (all(), Vec::new());
     for cell in &cells {
         for credential in Credential::ALL {
-            let variants = Transport::ALL.into_iter().zip(Staleness::ALL);
+            let variants = Transport::ALL.into_iter().cycle().zip(Staleness::ALL);
             let variants = variants.flat_map(|(transport, staleness)| {
                 [
                     Cell {

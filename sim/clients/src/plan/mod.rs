@@ -25,6 +25,7 @@ mod read;
 pub mod scenarios;
 mod seeds;
 mod split;
+mod staleness;
 mod step;
 mod suggestions;
 mod time_limits;
@@ -49,6 +50,7 @@ pub use order::{RaceEvent, RaceOrder};
 pub use race::{Dependency, LabelledStep, Race};
 pub use random_range::RandomRange;
 pub use read::{PlanReadError, read};
+pub use staleness::MaxStaleness;
 pub use step::{
     DEFAULT_SESSION, ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS,
     TokenForgery,
@@ -221,9 +223,9 @@ pub struct ClusterSpec {
     /// Whether the member that receives a v2 request checks its permission, as with `--v2-auth=receiver`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub v2_checked_by_receiver: bool,
-    /// The members' `--max-staleness`, in milliseconds.
+    /// The members' `--max-staleness`. `None` leaves the server's default.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_staleness_ms: Option<u64>,
+    pub max_staleness_ms: Option<MaxStaleness>,
     /// The members' `--quota-backend-bytes`. `None` means no quota.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
@@ -243,6 +245,13 @@ fn is_default_snapshot_count(count: &u64) -> bool {
 )]
 fn is_default_snapshot_part(bytes: &usize) -> bool {
     *bytes == SNAPSHOT_PART_BYTES
+}
+
+impl ClusterSpec {
+    /// Returns the bound on the staleness of all calls, if the plan sets one.
+    pub fn staleness_bound_ms(&self) -> Option<u64> {
+        self.max_staleness_ms?.bound_ms()
+    }
 }
 
 impl Default for ClusterSpec {

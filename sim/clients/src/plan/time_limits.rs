@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 /// fault, with keepalive pings from both ends of each connection.
 const RECOVERY_MS: u64 = 5_000;
 
+/// `docs/auth.md`: by default, a member with users serves keys from a state that "was current within the last second".
+const KEY_STALENESS_MS: u64 = 1_000;
+
 /// Round trips of a recovery on a slow network: the members reconnect and elect a leader, the leader finds the end of a
 /// follower's log, and a client connects, logs in and writes.
 const RECOVERY_ROUND_TRIPS: u64 = 20;
@@ -94,7 +97,9 @@ impl Plan {
         limits.renewal_ms = limits
             .renewal_ms
             .max((CONNECT_ROUND_TRIPS + COMMIT_ROUND_TRIPS) * trip_ms + extra_ms + backlog_ms);
-        limits.max_staleness_ms = self.cluster.max_staleness_ms;
+        limits.max_staleness_ms = self.cluster.staleness_bound_ms();
+        limits.key_staleness_ms =
+            (self.cluster.max_staleness_ms.is_none()).then_some(KEY_STALENESS_MS);
         limits.has_quota = self.cluster.quota_bytes.is_some();
         limits.may_lack_leader = self.unsuitable_setting().is_some();
         limits.recovery_ms = self.recovery_ms();

@@ -33,6 +33,9 @@ pub struct TimeLimits {
     /// The members' `--max-staleness`, which also holds during faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_staleness_ms: Option<u64>,
+    /// The default bound on staleness, which applies to keys and backups once a user exists. Releases up to 0.8 had none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_staleness_ms: Option<u64>,
     /// Whether the members have a quota, and so may reject a write without an alarm.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_quota: bool,
@@ -58,6 +61,7 @@ impl Default for TimeLimits {
             timeout_ms: 0,
             usual_timeout_ms: 0,
             max_staleness_ms: None,
+            key_staleness_ms: None,
             has_quota: false,
             may_lack_leader: false,
         }

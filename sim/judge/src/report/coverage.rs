@@ -37,7 +37,7 @@ rules! {
     TokenRefresh = "a use of a simple token is reported in time",
     TokenExpiry = "a simple token is not accepted after its idle limit",
     TokenIdleLimit = "no member accepts a simple token that was idle for two lifetimes",
-    Staleness = "a call that a member decides alone meets `--max-staleness`",
+    Staleness = "a call that a member decides alone meets the bound on staleness",
     QuotaAlarm = "a permitted write has caused a member's NOSPACE alarm",
     RemovedMember = "a removed member's proposal is not applied",
     JwtExpiry = "an accepted JWT has not expired",

@@ -6,7 +6,7 @@ use crate::run::credentials::tls;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
 use gatehouse::config::{
     AuditConfig, AutoCompactionRetention, Config, CorruptionCheckConfig, OptionalMemberConfig,
-    V2PermissionCheckMode,
+    STALENESS_OFF, V2PermissionCheckMode,
 };
 use gatehouse::node::MemberError;
 use gatehouse::observer::NoopObserver;
@@ -277,7 +277,8 @@ fn extras(plan: &Plan) -> OptionalMemberConfig {
         .cluster
         .audit
         .map(|level| AuditConfig::new("audit.log".into(), level.into()));
-    extras.max_staleness = plan.cluster.max_staleness_ms.map(Duration::from_millis);
+    extras.max_staleness = (plan.cluster.max_staleness_ms)
+        .map(|it| it.bound_ms().map_or(STALENESS_OFF, Duration::from_millis));
     extras.age.beside_others = !plan.cluster.versions.is_empty();
     if let Some(planned) = plan.cluster.retention {
         extras.retention = retention(planned);

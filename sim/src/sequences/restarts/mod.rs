@@ -13,6 +13,7 @@ use super::cluster::{SequenceCluster, SequenceMember};
 use super::health::Condition;
 use super::random::random_text;
 use crate::support::session::Session;
+use gatehouse::config::STALENESS_OFF;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::pb::etcdserverpb as pb;
@@ -49,6 +50,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         member.extras.http.v2 = Some(V2PermissionCheckMode::Apply);
         member.extras.lease_checkpoints = checkpoints;
         member.extras.skips_reconfig_check = skips_check;
+        member.extras.max_staleness = (snapshot_count == 5).then_some(STALENESS_OFF);
     }
     let mut it = RestartSequence {
         election: cluster.members[0].config.election,
@@ -255,9 +257,10 @@ impl RestartSequence<'_> {
             token: session.token,
             ..self.member(at).connect()
         };
+        let is_bounded = self.member(at).extras.max_staleness.is_none();
         match session.read_all(true).await {
             // `docs/design.md`: "A restarted member accepts no simple token before it has reached a quorum."
-            data if !self.uses_jwt => drop(expect_errors(data, &["no leader"])?),
+            data if is_bounded || !self.uses_jwt => drop(expect_errors(data, &["no leader"])?),
             Err(error) if may_need_quorum && error.contains("no leader") => {}
             data => expect("the data", &data?, &self.values)?,
         }
@@ -299,7 +302,7 @@ impl RestartSequence<'_> {
             None,
         )?;
         // The token stays in use, once in its lifetime.
-        session.read_all(true).await?;
+        session.member_status().await?;
         sleep(4 * self.election).await;
         expect_errors(
             read_due(&mut strict).await.1.unwrap_or(Ok(())),
@@ -310,7 +313,11 @@ impl RestartSequence<'_> {
             read_due(&mut plain).await.1,
             None,
         )?;
-        expect("the data", &session.read_all(true).await?, &self.values)?;
+        if self.member(at).extras.max_staleness.is_some() {
+            expect("the data", &session.read_all(true).await?, &self.values)?;
+        } else {
+            session.member_status().await?;
+        }
         let condition = Condition {
             lacks_leader: true,
             ..Condition::default()

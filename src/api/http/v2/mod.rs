@@ -53,11 +53,12 @@ async fn hold_until_caught_up(
     request: Request,
     next: Next,
 ) -> Response {
-    let deadline = v2.api.v2_deadline();
+    let (deadline, path) = (v2.api.v2_deadline(), request.uri().path());
     let mut caught_up = v2.api.hold_until_caught_up(deadline).await;
     // The statistics are metrics, which must work without a quorum.
-    if caught_up.is_ok() && !request.uri().path().starts_with("/v2/stats/") {
-        caught_up = v2.api.v2_bound_staleness(deadline).await;
+    if caught_up.is_ok() && !path.starts_with("/v2/stats/") {
+        let for_keys = path.starts_with("/v2/keys");
+        caught_up = v2.api.v2_bound_staleness(for_keys, deadline).await;
     }
     match caught_up {
         Ok(()) => next.run(request).await,

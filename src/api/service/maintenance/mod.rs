@@ -170,14 +170,17 @@ impl Api {
 
     /// Makes one attempt to start a backup. Returns `None` if the attempt must be repeated.
     ///
-    /// A repeat is needed if auth was disabled in the state used for the permission check, but is enabled in the
-    /// backup. The check then used a stale state. The next attempt checks the permission with a linearizable read.
+    /// A repeat is needed if auth was enabled, or the first user was added, between the permission check and the backup.
+    /// The check may then have used a state that is too stale.
     async fn try_snapshot(
         &self,
         call: &CallContext,
     ) -> Result<Option<SnapshotRpcResponseStream>, ApiError> {
-        let view = self.view_for_backup(call).await?;
-        let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
+        let is_current = self.catch_up_for_backup(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_for_keys(call).await?;
+        if view.state.auth_enabled() && !is_current {
+            return Ok(None);
+        }
         self.report_served(call, &view);
         view.state.check_requirement(
             const { RpcAuthorisationRequirement::of("Snapshot") },
@@ -190,7 +193,9 @@ impl Api {
         let share = limits::acquire(limit, call.owner(), 1)?;
         let denials = follow_denials(&self.node, caller.clone());
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
-        if state.auth_enabled() && !view.state.auth_enabled() {
+        if state.auth_enabled() && !view.state.auth_enabled()
+            || state.has_users() && !view.state.has_users()
+        {
             return Ok(None);
         }
         // Check again, because the backup may be newer than the view of the first check and holds data that the
@@ -233,32 +238,24 @@ impl Api {
         )))
     }
 
-    /// Returns the state against which the permission for a Snapshot (backup) call is checked.
-    ///
-    /// - If auth is enabled, the state comes from a linearizable read. Only such a read can confirm that the client's
-    ///   credentials are still valid.
-    /// - If auth is disabled and no quorum responds, the member's local state is used, because every client may read
-    ///   it. A member can therefore still provide a backup after the cluster has lost its quorum.
-    async fn view_for_backup(&self, call: &CallContext) -> Result<Arc<ReadView>, ApiError> {
-        let local = self.node.view();
-        if local.state.auth_enabled() {
-            return Ok(self.node.barrier(call.deadline()).await?);
-        }
-        if self.node.status().leader == 0 {
-            return Ok(local);
-        }
-        let quorum_timeout = self.node.config().election * BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS;
-        let quorum_deadline = call.deadline().min(Instant::now() + quorum_timeout);
-        match self.node.barrier(quorum_deadline).await {
-            Err(NodeError::NoLeader | NodeError::Timeout) => {
-                let local = self.node.view();
-                match local.state.auth_enabled() {
-                    true => Ok(self.node.barrier(call.deadline()).await?),
-                    false => Ok(local),
-                }
+    /// Waits at a barrier before the permission for a backup is checked. While auth is disabled, the lack of a quorum is no
+    /// error here, so that a cluster without users can provide a backup after it has lost its quorum. Returns whether the
+    /// barrier was passed.
+    async fn catch_up_for_backup(&self, call: &CallContext) -> Result<bool, NodeError> {
+        let has_auth = || self.node.view().state.auth_enabled();
+        if !has_auth() {
+            if self.node.status().leader == 0 {
+                return Ok(false);
             }
-            view => Ok(view?),
+            let timeout = self.node.config().election * BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS;
+            let deadline = call.deadline().min(Instant::now() + timeout);
+            match self.node.barrier(deadline).await {
+                Err(NodeError::NoLeader | NodeError::Timeout) if has_auth() => {}
+                Err(NodeError::NoLeader | NodeError::Timeout) => return Ok(false),
+                passed => return passed.map(|_| true),
+            }
         }
+        self.node.barrier(call.deadline()).await.map(|_| true)
     }
 
     /// Handles the Hash RPC. Returns a single hash that covers both the key-value data and the auth state. Clients use

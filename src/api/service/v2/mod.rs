@@ -74,13 +74,16 @@ impl Api {
         }
     }
 
-    /// Waits until the member's state is recent enough for `--max-staleness`.
+    /// Waits until the member's state is recent enough for a request, which may be one `for_keys`.
     pub(in crate::api) async fn v2_bound_staleness(
         &self,
+        for_keys: bool,
         deadline: Instant,
     ) -> Result<(), NodeError> {
-        match self.max_staleness.filter(|_| !planted(Bug::MaxStalenessC)) {
+        match self.explicit_staleness() {
+            _ if planted(Bug::MaxStalenessC) => Ok(()),
             Some(bound) => self.node.recent_view(bound, deadline).await.map(drop),
+            None if for_keys => self.view_for_keys(deadline).await.map(drop),
             None => Ok(()),
         }
     }

@@ -354,20 +354,21 @@ where
             return Ok(self.reject_invalid_create(call, text));
         }
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
-        let mut resolved = self.api.resolve(call, self.api.node.view()).await?;
+        let mut resolved = self.api.resolve_for_keys(call).await?;
         let bytes = WATCH_BYTES + range.key.len() + range.range_end.len();
         let memory = limits::acquire(&self.api.limits.watch_bytes, call.owner(), bytes)?;
         let start = message.start_revision;
         let (view, opened) = loop {
             let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
-            if view.state.auth_enabled() == resolved.view.state.auth_enabled() {
+            let mode = |view: &ReadView| (view.state.auth_enabled(), view.state.has_users());
+            if mode(&view) == mode(&resolved.view) {
                 break (view, opened);
             }
-            // Auth has been switched on or off in between, so the call's token now means something else.
+            // The call's token now means something else, or the bound on staleness has begun to apply.
             if let Ok(number) = opened {
                 self.stream.close(number);
             }
-            resolved = self.api.resolve(call, view).await?;
+            resolved = self.api.resolve_for_keys(call).await?;
         };
         self.api.report_served(call, &view);
         let number = opened?;

@@ -4,7 +4,7 @@ use crate::fuzz::focused_builder::{ANONYMOUS, SingleFeaturePlanBuilder};
 use crate::fuzz::initial_state::ALICES_ROLE;
 use crate::fuzz::ops::{login_as, password, plain_put, revoke_role, serializable_get};
 use crate::fuzz::steps::after;
-use crate::plan::{FaultKind, LinkDirection, MemberSelector, PlanStep, RandomRange};
+use crate::plan::{FaultKind, LinkDirection, MaxStaleness, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Op, V2Ask, WatchOptions};
 
@@ -21,7 +21,9 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     let lagging = rng.between(1, 3);
     (builder.lagging_member, builder.duration_ms) = (Some(lagging), FAULT_AT_MS + FAULT_MS);
     builder.add_fault(fault(lagging, rng), FAULT_AT_MS, FAULT_MS);
-    builder.plan.cluster.max_staleness_ms = rng.chance(0.5).then(|| rng.between(0, 300));
+    builder.plan.cluster.max_staleness_ms = rng
+        .chance(0.5)
+        .then(|| MaxStaleness::Ms(rng.between(0, 300)));
 
     let change = match rng.between(1, 7) {
         1 => Op::UserDelete {

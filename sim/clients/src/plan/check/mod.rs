@@ -126,7 +126,7 @@ impl Plan {
         time("cluster.compare_ms", cluster.compare_ms.max(1))?;
         time(
             "cluster.max_staleness_ms",
-            cluster.max_staleness_ms.unwrap_or(0).max(1),
+            cluster.staleness_bound_ms().unwrap_or(0).max(1),
         )?;
         if cluster.quota_bytes.is_some() && cluster.spares > 0 {
             return invalid(

@@ -90,14 +90,16 @@ impl<'h> GatehouseFacts<'h> {
     }
 
     /// Returns the time by which the member must have created the last watch of the stream `call`, if the history lacks that
-    /// event, and otherwise 0. A stream delivers nothing while it creates a watch, and with `--max-staleness` "the call
+    /// event, and otherwise 0. A stream delivers nothing while it creates a watch, and with a bound on staleness "the call
     /// waits" for a quorum (`docs/auth.md`).
     fn twin_created_us(&self, call: &ClientCall<'_>) -> u64 {
         let limits = self.history.header.limits;
         let is_pending = call.op.as_watch().is_some_and(|watch| {
             watch.options.twin_behind && call.evaluations <= 2 + u64::from(watch.options.twin)
         });
-        match is_pending && limits.is_some_and(|it| it.max_staleness_ms.is_some()) {
+        match is_pending
+            && limits.is_some_and(|it| it.max_staleness_ms.or(it.key_staleness_ms).is_some())
+        {
             true => self
                 .deadlines
                 .response(call.member)

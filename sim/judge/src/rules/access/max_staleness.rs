@@ -1,5 +1,8 @@
-//! Checks `--max-staleness` (P37): the state that decides a call has every entry that any member had applied that long before
-//! the call was sent. The rule covers the v2 API too, and no fault suspends it.
+//! Checks the bound on staleness (P37): the state that decides a call has every entry that any member had applied that long
+//! before the call was sent. No fault suspends the rule.
+//!
+//! `--max-staleness` covers all calls, also those of the v2 API. The default bound covers the calls that get keys or a backup
+//! from a state with a user.
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::timeline::{Timeline, events};
@@ -13,12 +16,20 @@ use std::collections::BTreeMap;
 /// Returns the first violation.
 pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Option<RunFinding> {
     let history = timeline.history;
-    let bound_ms = history.header.limits?.max_staleness_ms?;
+    let limits = history.header.limits?;
+    let bound_ms = limits.max_staleness_ms.or(limits.key_staleness_ms)?;
     let bound_us = drift_bounds(u128::from(bound_ms) * 1_000, history.header.tokens).1;
     let (mut commits_us, mut served) = (BTreeMap::new(), BTreeMap::new());
+    // The change in the number of users, by log index.
+    let mut user_changes = BTreeMap::new();
     for (at, what) in events(history) {
         if let HistoryEventKind::Applied(entry) = what {
             commits_us.entry(entry.index).or_insert(at.at_us);
+            match (&*entry.kind, &*entry.decision) {
+                ("user-add", "ok") => user_changes.insert(entry.index, 1),
+                ("user-delete", "ok") => user_changes.insert(entry.index, -1),
+                _ => None,
+            };
         }
     }
     for (call, index) in &timeline.served {
@@ -26,6 +37,10 @@ pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Opt
     }
     timeline.calls_in_order().filter(is_decided_alone).find_map(|call| {
         let index = *served.get(&call.number)?;
+        let has_users = || user_changes.range(..=index).map(|it| it.1).sum::<i64>() > 0;
+        if limits.max_staleness_ms.is_none() && !(has_got_keys(&call) && has_users()) {
+            return None;
+        }
         coverage.count(Rule::Staleness, true);
         let (missed, committed_us) = commits_us.range(index.checked_add(1)?..).next()?;
         let stale_us = call.sent_us.checked_sub(*committed_us).filter(|it| *it > bound_us)?;
@@ -44,4 +59,9 @@ fn is_decided_alone(call: &Call<'_>) -> bool {
     matches!(call.outcome, Some(Outcome::Ok(_) | Outcome::Refused { .. }))
         && (call.op.is_local()
             || matches!(call.op, Op::Snapshot {} | Op::V2 { .. } | Op::V2Extended(_)))
+}
+
+fn has_got_keys(call: &Call<'_>) -> bool {
+    let reads_keys = matches!(call.op, Op::Get { .. } | Op::Txn { .. } | Op::Snapshot {});
+    call.reply().is_some() && (reads_keys || call.op.is_watch())
 }
