@@ -369,7 +369,7 @@ pub struct HttpEndpointConfig {
     pub listen_metrics: Vec<HttpAddress>,
     /// Whether the JSON gateway to the v3 API is enabled.
     pub gateway: bool,
-    /// Origins allowed by CORS, such as `https://example.org`. `*` or an empty list allows every origin.
+    /// Origins of the web pages that may send requests, such as `https://example.org`. `*` allows every origin.
     pub origins: Vec<String>,
     /// Host names accepted in requests without TLS. `*` or an empty list accepts every name.
     pub hosts: Vec<String>,

@@ -72,7 +72,10 @@ impl ApiRouters {
         let api = service::Api::new(node, credentials, monitoring_options)
             .with_max_staleness(options.max_staleness);
         let api = Arc::new(api.skipping_reconfig_check(options.skips_reconfig_check));
-        let grpc = grpc::router(Arc::clone(&api));
+        let rules = Arc::new(options.browsers);
+        let origins = Arc::clone(&rules);
+        let grpc = grpc::router(Arc::clone(&api))
+            .with_origins(move |headers, uri| origins.admits_origin(headers, uri));
         let gateway_services = options.gateway.then(|| grpc.clone());
         ApiRouters {
             grpc,
@@ -80,7 +83,7 @@ impl ApiRouters {
             monitoring: http::monitoring_router(api),
             traffic,
             needs_client_address: options.audit.is_on(),
-            rules: Arc::new(options.browsers),
+            rules,
         }
     }
 

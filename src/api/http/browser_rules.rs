@@ -1,12 +1,13 @@
 //! Protection against requests from web pages. Any web page can make a browser send requests to a member, even one on a
-//! private network that the page's author cannot reach. Two rules limit this: which origins may read responses (CORS),
+//! private network that the page's author cannot reach. Two rules limit this: which origins may send requests,
 //! and which host names may be used to reach the member.
 
 use super::response::plain;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// CORS headers that list the methods and request headers an allowed origin may use.
@@ -21,12 +22,23 @@ const CORS_HEADERS: [(HeaderName, &str); 2] = [
     ),
 ];
 
-/// Allow lists for requests from browsers. A list that is empty or contains `*` allows everything.
+/// Allow lists for requests from browsers. A list that contains `*` allows everything.
 pub(crate) struct BrowserAccessRules {
-    /// Origins whose pages may read responses (`--cors`).
+    /// Origins whose pages may send requests (`--cors`).
     pub(crate) origins: Vec<String>,
-    /// Host names that requests without TLS may use (`--host-whitelist`).
+    /// Host names that requests without TLS may use (`--host-whitelist`). An empty list allows all.
     pub(crate) hosts: Vec<String>,
+}
+
+impl BrowserAccessRules {
+    /// Whether a request may be served as far as its `Origin` goes. Leaving out the CORS headers would not be enough: a
+    /// browser opens a WebSocket or sends a simple POST without asking first.
+    pub(crate) fn admits_origin(&self, headers: &HeaderMap, uri: &Uri) -> bool {
+        headers.get_all(header::ORIGIN).iter().all(|origin| {
+            let origin = origin.to_str().unwrap_or_default();
+            allows(&self.origins, origin) || is_own_address(origin, authority(headers, uri))
+        })
+    }
 }
 
 /// State of the middleware that checks the origin and host name of a request. It holds the allow lists, and a flag that
@@ -43,17 +55,17 @@ pub(super) async fn enforce_browser_rules(
     request: Request,
     next: Next,
 ) -> Response {
-    if !secure && !allows(&rules.hosts, host(&request)) {
+    let (headers, uri) = (request.headers(), request.uri());
+    if !secure && !rules.hosts.is_empty() && !allows(&rules.hosts, host(authority(headers, uri))) {
         let text = "The requested host name is not in --host-whitelist. Add it there or use TLS. Host names are checked \
          because any web page could otherwise reach this member through a browser (CVE-2018-5702).\n";
         return plain(StatusCode::MISDIRECTED_REQUEST, text);
     }
-    let origin = allowed_origin(&rules, request.headers());
-    let headers = request.headers();
-    if origin.is_none() && headers.contains_key(header::ORIGIN) && is_websocket(headers) {
+    if !rules.admits_origin(headers, uri) {
         let text = "The origin of this request is not allowed by --cors.\n";
         return plain(StatusCode::FORBIDDEN, text);
     }
+    let origin = allowed_origin(&rules, headers);
     let mut response = match *request.method() {
         Method::OPTIONS => StatusCode::OK.into_response(),
         _ => next.run(request).await,
@@ -68,27 +80,32 @@ pub(super) async fn enforce_browser_rules(
     response
 }
 
-/// Whether the request opens a WebSocket. Browsers do not apply CORS to WebSockets, so the server must check the origin
-/// itself.
-fn is_websocket(headers: &HeaderMap) -> bool {
-    headers.contains_key(header::SEC_WEBSOCKET_KEY)
+/// Whether `origin` is the address `authority` to which the request was sent, as some WebSocket libraries claim. A member
+/// serves no pages, so no page has that origin. Other host names do not count, because a site can point its own name at the
+/// member (DNS rebinding).
+fn is_own_address(origin: &str, authority: &str) -> bool {
+    let host = host(authority).trim_matches(['[', ']']);
+    origin.split_once("://").is_some_and(|it| it.1 == authority)
+        && (host == "localhost" || host.parse::<IpAddr>().is_ok())
 }
 
-/// Whether an allow list permits a value. A list that is empty or contains `*` permits everything.
 fn allows(list: &[String], value: &str) -> bool {
-    list.is_empty() || list.iter().any(|listed| listed == "*" || listed == value)
+    list.iter().any(|listed| listed == "*" || listed == value)
 }
 
-/// Returns the host name that the request was sent to, without the port.
-fn host(request: &Request) -> &str {
-    let name = request.headers().get(header::HOST);
-    let name = name.and_then(|host| host.to_str().ok());
+/// Returns the host and port that a request was sent to.
+fn authority<'a>(headers: &'a HeaderMap, uri: &'a Uri) -> &'a str {
+    let name = headers.get(header::HOST).and_then(|it| it.to_str().ok());
     // HTTP/2 carries the host in the URI's authority instead of a header.
-    let name = name.or_else(|| Some(request.uri().authority()?.as_str()));
-    let name = name.unwrap_or_default();
-    match name.rsplit_once(':') {
+    name.or_else(|| Some(uri.authority()?.as_str()))
+        .unwrap_or_default()
+}
+
+/// Returns `authority` without its port.
+fn host(authority: &str) -> &str {
+    match authority.rsplit_once(':') {
         Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
-        _ => name,
+        _ => authority,
     }
 }
 

@@ -47,15 +47,9 @@ pub(in crate::args) struct HttpArgs {
     )]
     v2_auth: V2AuthModeFlag,
 
-    /// Origins of web pages that may read HTTP responses (CORS), comma-separated: `https://example.org`, or `*` for
-    /// all.
-    #[arg(
-        long,
-        env = "ETCD_CORS",
-        value_name = "ORIGINS",
-        value_delimiter = ',',
-        default_value = "*"
-    )]
+    /// Origins of web pages that may send requests (CORS), comma-separated: `https://example.org`, or `*` for all
+    /// [default: none].
+    #[arg(long, env = "ETCD_CORS", value_name = "ORIGINS", value_delimiter = ',')]
     cors: Vec<String>,
 
     /// Host names that HTTP requests without TLS may use, comma-separated; `*` for all.
@@ -98,7 +92,6 @@ impl HttpArgs {
             V2AuthModeFlag::Apply => V2PermissionCheckMode::Apply,
             V2AuthModeFlag::Receiver => V2PermissionCheckMode::Receiver,
         });
-        // As in etcd, an empty list allows everything.
         let non_empty =
             |list: &[String]| list.iter().filter(|one| !one.is_empty()).cloned().collect();
         rules.origins = non_empty(&self.cors);

@@ -10,7 +10,8 @@ use super::tls::{CommonName, NamelessCertificate};
 use crate::platform::Clock;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{HeaderValue, Request, Response, StatusCode, header::DATE};
+use http::header::{DATE, ORIGIN};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -20,6 +21,7 @@ use tower::{Service, ServiceExt as _};
 
 type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<Body>) -> ResponseFuture + Send + Sync>;
+type OriginCheck = Arc<dyn Fn(&HeaderMap, &Uri) -> bool + Send + Sync>;
 
 /// Router for the HTTP/2 requests of a listener. It enforces the `grpc-timeout` of each gRPC call. Cloning it is cheap.
 #[derive(Clone)]
@@ -30,6 +32,8 @@ struct Routes {
     /// The gRPC services with their full names, such as `etcdserverpb.KV`.
     services: Vec<(&'static str, Handler)>,
     fallback: axum::Router,
+    /// Decides on a gRPC call with an `Origin`. A web page can make a browser send one, as a POST of plain text over HTTP/2.
+    admits_origin: OriginCheck,
     address: Option<ClientAddress>,
     /// The CN of the client's certificate, if the client has a certificate.
     certificate: Option<Result<CommonName, NamelessCertificate>>,
@@ -48,6 +52,7 @@ impl From<axum::Router> for RequestRouter {
         RequestRouter(Arc::new(Routes {
             services: Vec::new(),
             fallback,
+            admits_origin: Arc::new(|_, _| false),
             address: None,
             certificate: None,
         }))
@@ -72,6 +77,14 @@ impl RequestRouter {
     /// Sets the router for the requests that name no gRPC service.
     pub(crate) fn with_fallback(self, fallback: axum::Router) -> RequestRouter {
         self.changed(|routes| routes.fallback = fallback)
+    }
+
+    /// Admits the gRPC calls with an `Origin` that pass `check`. By default, all such calls are rejected.
+    pub(crate) fn with_origins(
+        self,
+        check: impl Fn(&HeaderMap, &Uri) -> bool + Send + Sync + 'static,
+    ) -> RequestRouter {
+        self.changed(|routes| routes.admits_origin = Arc::new(check))
     }
 
     /// Adds the client's address to the extensions of every request.
@@ -106,14 +119,16 @@ impl RequestRouter {
             // Only gRPC calls can reserve memory for their headers.
             let extra = request.extensions().get::<ExtraCall>();
             if extra.is_some_and(|call| call.header_bytes > ExtraCall::UNRESERVED_BYTES_MAX) {
-                let mut response = Response::new(Body::empty());
-                *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
-                return Box::pin(async { Ok(with_date(response)) });
+                return rejection(StatusCode::TOO_MANY_REQUESTS);
             }
             let response = self.0.fallback.clone().oneshot(request);
             return Box::pin(async { Ok(with_date(response.await?.map(Body::new))) });
         };
-        let limit = grpc_timeout(request.headers());
+        let headers = request.headers();
+        if headers.contains_key(ORIGIN) && !(self.0.admits_origin)(headers, request.uri()) {
+            return rejection(StatusCode::FORBIDDEN);
+        }
+        let limit = grpc_timeout(headers);
         if let Some(limit) = limit {
             request.extensions_mut().insert(CallTimeout(limit));
         }
@@ -133,6 +148,12 @@ impl RequestRouter {
         let (_, handler) = self.0.services.iter().find(|(name, _)| *name == service)?;
         (!method.is_empty()).then_some(handler)
     }
+}
+
+fn rejection(status: StatusCode) -> ResponseFuture {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = status;
+    Box::pin(async { Ok(with_date(response)) })
 }
 
 fn with_date(mut response: Response<Body>) -> Response<Body> {

@@ -1,6 +1,7 @@
 //! Tests of malformed, oversized and stalled HTTP requests, and of the CORS and host checks.
 
 use super::client::{HttpResponse, http_request, send_raw};
+use crate::client::{GrpcTestClient, block_on};
 use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -167,7 +168,7 @@ fn cors_and_host_whitelist_flags_are_enforced() {
         health(&["Origin: https://here.example"]),
         (200, allowed_origin)
     );
-    assert_eq!(health(&["Origin: https://there.example"]), (200, None));
+    assert_eq!(health(&["Origin: https://there.example"]), (403, None));
     let with_host = |host: &str| {
         let request = format!("GET /health HTTP/1.0\r\nHost: {host}\r\n\r\n");
         HttpResponse::parse(&send_raw(&address, request.as_bytes()))
@@ -176,6 +177,36 @@ fn cors_and_host_whitelist_flags_are_enforced() {
     let refused = with_host("rebound.example:2379");
     assert_eq!(refused.status, 421);
     assert!(refused.body.contains("CVE-2018-5702"), "{refused:?}");
+}
+
+#[test]
+fn by_default_no_web_page_can_send_a_request() {
+    let put = |flags: &[&str], origins: &[&str]| {
+        let cluster = GatehouseCluster::start_in_memory(flags);
+        let address = cluster.members[0].address();
+        let is_served = |origin: &&str| {
+            let origin = origin.replace("OWN", &address);
+            let header = format!("Origin: {origin}");
+            let json = http_request(&address, "POST /v3/kv/put", &[&header], r#"{"key":"aw=="}"#);
+            let client = GrpcTestClient::anonymous(&address).with_token("origin", &origin);
+            let is_served = block_on(client.set("k", "v")).is_ok();
+            assert_eq!(json.status, if is_served { 200 } else { 403 }, "{origin}");
+            is_served
+        };
+        let rebound =
+            "POST /v3/kv/put HTTP/1.0\r\nHost: a.example:1\r\nOrigin: http://a.example:1\r\n\r\n";
+        let rebound = HttpResponse::parse(&send_raw(&address, rebound.as_bytes()));
+        assert_eq!(rebound.status == 403, flags.is_empty());
+        Vec::from_iter(origins.iter().map(is_served))
+    };
+    let origins = [
+        "http://OWN",
+        "https://a.example",
+        "null",
+        "http://127.0.0.1:1",
+    ];
+    assert_eq!(put(&[], &origins), [true, false, false, false]);
+    assert_eq!(put(&["--cors=*"], &origins), [true; 4]);
 }
 
 #[test]
