@@ -120,17 +120,11 @@ pub(crate) struct TlsArgs {
     )]
     peer_cert_allowed_hostname: Vec<String>,
 
-    /// Do not warn about a member that connects from an address which its certificate does not list.
+    /// Accept a member that connects from an address which its certificate does not list.
     #[arg(long, env = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION", value_name = "BOOL", num_args = 0..=1,
           require_equals = true, default_value_t = false, default_missing_value = "true",
           action = clap::ArgAction::Set)]
     peer_skip_client_san_verification: bool,
-
-    /// Reject a member that connects from an address which its certificate does not list, as etcd does by default.
-    #[arg(long, env = "ETCD_PEER_ENFORCE_CLIENT_SAN_VERIFICATION", value_name = "BOOL", num_args = 0..=1,
-          require_equals = true, default_value_t = false, default_missing_value = "true",
-          action = clap::ArgAction::Set)]
-    peer_enforce_client_san_verification: bool,
 
     /// Require --peer-trusted-ca-file, with which members always check each other's certificates.
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
@@ -294,25 +288,9 @@ impl TlsArgs {
             lacks_peer_ca.then_some("--peer-trusted-ca-file"),
         )?;
         peers.crl_file.clone_from(&self.peer_crl_file);
-        let invalid = |reason| {
-            Err(ArgsError::new(
-                "peer-enforce-client-san-verification",
-                true,
-                reason,
-            ))
-        };
-        let (skip, enforce) = (
-            self.peer_skip_client_san_verification,
-            self.peer_enforce_client_san_verification,
-        );
-        peers.address_check = match (skip, enforce) {
-            (true, true) => {
-                return invalid("cannot be used with --peer-skip-client-san-verification");
-            }
-            (false, true) if lacks_peer_ca => return invalid("needs --peer-trusted-ca-file"),
-            (false, true) => ClientAddressCheck::Enforce,
-            (false, false) => ClientAddressCheck::Warn,
-            (true, false) => ClientAddressCheck::Skip,
+        peers.address_check = match self.peer_skip_client_san_verification {
+            true => ClientAddressCheck::Skip,
+            false => ClientAddressCheck::Enforce,
         };
         Ok([clients, peers])
     }
@@ -398,11 +376,6 @@ impl TlsArgs {
                 peers,
                 "peer-cert-allowed-hostname",
                 !self.peer_cert_allowed_hostname.is_empty(),
-            ),
-            (
-                peers,
-                "peer-enforce-client-san-verification",
-                self.peer_enforce_client_san_verification,
             ),
             (
                 clients,

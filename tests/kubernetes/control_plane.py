@@ -126,7 +126,6 @@ class ControlPlane:
                 f"--listen-peer-urls={self.peer_urls[name]}",
                 *[prefix + flag for prefix in ["--", "--peer-"] for flag in tls],
                 f"--peer-cert-allowed-cn={','.join(MEMBERS)}",
-                "--peer-enforce-client-san-verification",
                 "--watch-progress-notify-interval=5s",
             )
         self.wait_until(

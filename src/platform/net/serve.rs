@@ -257,9 +257,8 @@ async fn serve_tls(
     mut options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
-    let stream = tls
-        .accept(stream, Some(log.peer), options.handshake_timeout)
-        .await?;
+    let peer = (!options.is_unix_socket).then_some(log.peer);
+    let stream = tls.accept(stream, peer, options.handshake_timeout).await?;
     let session = stream.get_ref().1;
     let name = common_name(session);
     if let Some(name) = &name {

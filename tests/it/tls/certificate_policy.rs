@@ -94,21 +94,15 @@ fn cluster_forms_with_separate_server_and_client_certificates() {
 }
 
 #[test]
-fn flags_decide_whether_a_peer_certificate_must_match_the_peer_address() {
+fn peer_certificate_must_match_the_peer_address_unless_the_check_is_skipped() {
     let pki = pki();
     pki.issue("elsewhere", "subjectAltName=IP:127.0.0.9");
     pki.issue("by-name", "subjectAltName=IP:127.0.0.9,DNS:localhost");
     pki.issue("unnamed", "");
-    let flags = [
-        &[][..],
-        &["--peer-enforce-client-san-verification"],
-        &["--peer-skip-client-san-verification"],
-    ];
+    let flags = [&[][..], &["--peer-skip-client-san-verification"]];
     let clusters = flags.map(|flags| pki.start("a", flags));
-    let [warning, enforcing, skipping] = clusters.each_ref().map(|cluster| &cluster.members[0]);
+    let [enforcing, skipping] = clusters.each_ref().map(|cluster| &cluster.members[0]);
     assert!(pki.is_served(&skipping.peer_url(), "elsewhere", &[]));
-    assert!(pki.is_served(&warning.peer_url(), "elsewhere", &[]));
-    wait_for_log(warning, &[MISMATCH, "--peer-skip-client-san-verification"]);
     assert!(!pki.is_served(&enforcing.peer_url(), "elsewhere", &[]));
     wait_for_log(enforcing, &["rejected connection", MISMATCH]);
     for name in ["b", "by-name", "unnamed"] {
@@ -288,16 +282,8 @@ fn incomplete_or_conflicting_certificate_flags_are_rejected_at_startup() {
             "needs --trusted-ca-file",
         ),
         (
-            "--peer-enforce-client-san-verification",
-            "needs --peer-trusted-ca-file",
-        ),
-        (
             "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=a",
             "cannot be used with --peer-cert-allowed-hostname",
-        ),
-        (
-            "--peer-enforce-client-san-verification --experimental-peer-skip-client-san-verification",
-            "cannot be used with --peer-skip-client-san-verification",
         ),
         ("--peer-client-cert-file=a", "needs --peer-client-key-file"),
         ("--peer-client-key-file=a", "needs --peer-client-cert-file"),

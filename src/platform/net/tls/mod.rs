@@ -33,10 +33,6 @@ use tokio::time::Instant;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use x509::Certificate;
 
-/// Time limit for the DNS lookups that check whether a peer's IP address belongs to a host name in its certificate. It
-/// applies with [`ClientAddressCheck::Warn`], where a mismatch is only logged.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// A function that reads the certificate and key files again and builds a TLS configuration from their current
 /// contents.
 type ConfigLoader<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
@@ -106,8 +102,6 @@ type HandshakeWarningHook = Arc<dyn Fn(&str, &io::Error, u64) + Send + Sync>;
 pub struct ServerTls {
     config: Arc<ReloadingTlsConfig<ServerConfig>>,
     address_check: ClientAddressCheck,
-    /// Rate limiter for the warning that a client connects from an IP address that its certificate does not list.
-    address_warnings: Arc<WarningRateLimiter>,
     on_warning: Option<HandshakeWarningHook>,
 }
 
@@ -147,7 +141,6 @@ impl ServerTls {
         Ok(ServerTls {
             config,
             address_check,
-            address_warnings: Arc::default(),
             on_warning: None,
         })
     }
@@ -162,7 +155,6 @@ impl ServerTls {
         Ok(ServerTls {
             config: Arc::new(ReloadingTlsConfig::load(loader)?),
             address_check: ClientAddressCheck::Skip,
-            address_warnings: Arc::default(),
             on_warning: None,
         })
     }
@@ -192,7 +184,7 @@ impl ServerTls {
                     .peer_certificates()
                     .and_then(<[_]>::first);
                 let unlisted = self.unlisted_address(certificate, peer);
-                match self.check_address(unlisted, timeout).await {
+                match check_address(unlisted, timeout).await {
                     Ok(()) => return Ok(stream),
                     Err(cause) => io::Error::other(cause),
                 }
@@ -221,49 +213,25 @@ impl ServerTls {
         let peer = peer.filter(|_| self.address_check != ClientAddressCheck::Skip)?;
         PeerAddressNotInCertificate::find(certificate?, peer.ip())
     }
+}
 
-    /// Uses DNS to check a client's IP address that the client's certificate does not list. Does nothing if `unlisted`
-    /// is `None`.
-    ///
-    /// The address must belong to a host name in the certificate. If it does not, the result depends on the setting:
-    ///
-    /// - [`ClientAddressCheck::Enforce`] returns an error.
-    /// - [`ClientAddressCheck::Warn`] only logs a warning.
-    async fn check_address(
-        &self,
-        unlisted: Option<PeerAddressNotInCertificate>,
-        timeout: Duration,
-    ) -> Result<(), String> {
-        let Some(unlisted) = unlisted else {
-            return Ok(());
-        };
-        let cause = unlisted.explain();
-        if self.address_check == ClientAddressCheck::Enforce {
-            return match tokio::time::timeout(timeout, unlisted.matches_by_name()).await {
-                Ok(true) => Ok(()),
-                Ok(false) => Err(cause),
-                Err(_) => Err(format!("{cause}, and DNS did not answer in {timeout:?}")),
-            };
-        }
-        // The connection does not wait for DNS, and the rate limit also bounds the number of lookups.
-        if self
-            .address_warnings
-            .admit(cause.clone(), Instant::now())
-            .is_some()
-        {
-            tokio::spawn(async move {
-                let matches =
-                    tokio::time::timeout(LOOKUP_TIMEOUT, unlisted.matches_by_name()).await;
-                if !matches.unwrap_or(false) {
-                    tracing::warn!(
-                        "{cause}; add the address to the certificate, or silence this warning with \
-                         --peer-skip-client-san-verification"
-                    );
-                }
-            });
-        }
-        Ok(())
-    }
+/// Checks that a client's IP address, if its certificate does not list it, belongs to a host name in the certificate.
+async fn check_address(
+    unlisted: Option<PeerAddressNotInCertificate>,
+    timeout: Duration,
+) -> Result<(), String> {
+    let Some(unlisted) = unlisted else {
+        return Ok(());
+    };
+    let problem = match tokio::time::timeout(timeout, unlisted.matches_by_name()).await {
+        Ok(true) => return Ok(()),
+        Ok(false) => String::new(),
+        Err(_) => format!(", and DNS did not answer in {timeout:?}"),
+    };
+    Err(format!(
+        "{}{problem}; add the address to the certificate, or set --peer-skip-client-san-verification",
+        unlisted.explain()
+    ))
 }
 
 fn crl_policy(crl_file: Option<PathBuf>) -> CertificatePolicy {

@@ -26,8 +26,6 @@ pub enum ClientAddressCheck {
     /// The server does not compare the client's IP address with the client's certificate.
     #[default]
     Skip,
-    /// If the client's IP address does not match its certificate, the server logs a warning but accepts the connection.
-    Warn,
     /// If the client's IP address does not match its certificate, the server rejects the connection.
     Enforce,
 }
