@@ -81,6 +81,7 @@ impl ListenArgs {
                 "at least one URL must have the same scheme as --initial-advertise-peer-urls";
             return Err(ArgsError::new("listen-peer-urls", joined(peers), reason));
         }
+        tls.check_requirements(&[clients, http].concat(), peers)?;
         let tls_peers = tls.peer_certificate_source(peers.iter().any(|url| url.secure), peers)?;
         let mut unix = UnixListeners::default();
         [unix.clients, unix.peers, unix.http, unix.metrics] =

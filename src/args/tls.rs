@@ -1,7 +1,7 @@
 //! TLS flags for client and peer connections.
 
 use super::error::ArgsError;
-use super::url::HttpUrl;
+use super::url::{HttpUrl, joined};
 use clap::ValueEnum;
 use gatehouse::platform::{
     CertificatePolicy, ClientAddressCheck, TlsFiles, TlsVersionsAndCipherSuites,
@@ -238,6 +238,10 @@ impl TlsArgs {
                     reason,
                 ));
             }
+            if self.peer_client_cert_auth {
+                let reason = "cannot be used with --peer-auto-tls, which accepts any certificate";
+                return Err(ArgsError::new("peer-client-cert-auth", true, reason));
+            }
             return Ok(Some(self.self_signed(urls, None)));
         }
         if https && self.peer_trusted_ca_file.is_none() {
@@ -337,56 +341,61 @@ impl TlsArgs {
         })
     }
 
-    /// Returns the names of the TLS flags that were given but have no effect, because the connections that they
-    /// configure do not use TLS. `clients` is true if client connections use TLS. `peers` is true if peer connections
-    /// use TLS.
+    /// Checks that no flag requires certificates of clients or peers if none of their listen URLs has TLS. `clients` and
+    /// `peers` are those URLs.
+    ///
+    /// # Errors
+    /// Returns an error that names the first such flag.
+    pub(super) fn check_requirements(
+        &self,
+        clients: &[HttpUrl],
+        peers: &[HttpUrl],
+    ) -> Result<(), ArgsError> {
+        #[rustfmt::skip]
+        let of_clients = [
+            ("client-cert-auth", self.client_cert_auth),
+            ("trusted-ca-file", self.trusted_ca_file.is_some()),
+            ("client-crl-file", self.client_crl_file.is_some()),
+            ("client-cert-allowed-cn", !self.client_cert_allowed_cn.is_empty()),
+            ("client-cert-allowed-hostname", !self.client_cert_allowed_hostname.is_empty()),
+        ];
+        #[rustfmt::skip]
+        let of_peers = [
+            ("peer-client-cert-auth", self.peer_client_cert_auth),
+            ("peer-trusted-ca-file", self.peer_trusted_ca_file.is_some()),
+            ("peer-crl-file", self.peer_crl_file.is_some()),
+            ("peer-cert-allowed-cn", !self.peer_cert_allowed_cn.is_empty()),
+            ("peer-cert-allowed-hostname", !self.peer_cert_allowed_hostname.is_empty()),
+        ];
+        for (listen_flag, urls, flags) in [
+            ("listen-client-urls", clients, of_clients),
+            ("listen-peer-urls", peers, of_peers),
+        ] {
+            if let Some((flag, _)) = flags.into_iter().find(|(_, is_given)| *is_given)
+                && !urls.iter().any(|url| url.secure)
+            {
+                let reason = format!(
+                    "no URL has TLS, so --{flag} would check no certificate; use https://, or remove that flag"
+                );
+                return Err(ArgsError::new(listen_flag, joined(urls), reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the names of the flags for the member's own certificates that were given but have no effect. `clients` and
+    /// `peers` say whether those connections use TLS.
     pub(super) fn unused_flags(&self, clients: bool, peers: bool) -> Vec<&'static str> {
+        #[rustfmt::skip]
         let flags = [
             (clients, "cert-file", self.cert_file.is_some()),
             (clients, "key-file", self.key_file.is_some()),
-            (clients, "trusted-ca-file", self.trusted_ca_file.is_some()),
-            (clients, "client-crl-file", self.client_crl_file.is_some()),
             (clients, "auto-tls", self.auto_tls),
-            (clients, "client-cert-auth", self.client_cert_auth),
             (peers, "peer-cert-file", self.peer_cert_file.is_some()),
             (peers, "peer-key-file", self.peer_key_file.is_some()),
-            (
-                peers,
-                "peer-trusted-ca-file",
-                self.peer_trusted_ca_file.is_some(),
-            ),
-            (peers, "peer-crl-file", self.peer_crl_file.is_some()),
             (peers, "peer-auto-tls", self.peer_auto_tls),
-            (
-                peers,
-                "peer-client-cert-file",
-                self.peer_client_cert_file.is_some(),
-            ),
-            (
-                peers,
-                "peer-client-key-file",
-                self.peer_client_key_file.is_some(),
-            ),
-            (
-                peers,
-                "peer-cert-allowed-cn",
-                !self.peer_cert_allowed_cn.is_empty(),
-            ),
-            (
-                peers,
-                "peer-cert-allowed-hostname",
-                !self.peer_cert_allowed_hostname.is_empty(),
-            ),
-            (
-                clients,
-                "client-cert-allowed-cn",
-                !self.client_cert_allowed_cn.is_empty(),
-            ),
-            (
-                clients,
-                "client-cert-allowed-hostname",
-                !self.client_cert_allowed_hostname.is_empty(),
-            ),
+            (peers, "peer-client-cert-file", self.peer_client_cert_file.is_some()),
+            (peers, "peer-client-key-file", self.peer_client_key_file.is_some()),
         ];
         let unused = flags.into_iter().filter(|(used, _, given)| !used && *given);
         unused.map(|(_, flag, _)| flag).collect()

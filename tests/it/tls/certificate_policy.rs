@@ -285,6 +285,10 @@ fn incomplete_or_conflicting_certificate_flags_are_rejected_at_startup() {
             "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=a",
             "cannot be used with --peer-cert-allowed-hostname",
         ),
+        (
+            "--peer-client-cert-auth",
+            "cannot be used with --peer-auto-tls",
+        ),
         ("--peer-client-cert-file=a", "needs --peer-client-key-file"),
         ("--peer-client-key-file=a", "needs --peer-client-cert-file"),
     ] {
@@ -295,5 +299,30 @@ fn incomplete_or_conflicting_certificate_flags_are_rejected_at_startup() {
         let errors = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{flags}: {errors}");
         assert!(errors.contains(text), "{flags}: {errors}");
+    }
+}
+
+#[test]
+fn member_does_not_start_if_it_requires_certificates_and_has_no_listener_with_tls() {
+    for flags in [
+        "--client-cert-auth",
+        "--trusted-ca-file=a",
+        "--trusted-ca-file=a --auto-tls --listen-metrics-urls=https://127.0.0.1:0",
+        "--client-crl-file=a",
+        "--client-cert-allowed-cn=a",
+        "--client-cert-allowed-hostname=a",
+        "--peer-client-cert-auth",
+        "--peer-trusted-ca-file=a",
+        "--peer-crl-file=a",
+        "--peer-cert-allowed-cn=a",
+        "--peer-cert-allowed-hostname=a",
+    ] {
+        let cluster = GatehouseCluster::prepare(1, &Vec::from_iter(flags.split(' ')));
+        let output = run_to_exit(cluster.members[0].command());
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{flags}: {errors}");
+        let flag = flags.split('=').next().unwrap();
+        let reason = format!("no URL has TLS, so {flag} would check no certificate");
+        assert!(errors.contains(&reason), "{flags}: {errors}");
     }
 }
