@@ -163,6 +163,7 @@ impl Peer for PeerService {
             entries,
         } = request.into_inner();
         self.member.check_cluster(cluster_id)?;
+        self.member.check_has_peers()?;
         let mut forwarded = Vec::with_capacity(entries.len());
         let mut accepted = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -250,6 +251,7 @@ impl Peer for PeerService {
     ) -> Result<Response<DigestResponse>, Status> {
         let DigestRequest { cluster_id, index } = *request.get_ref();
         self.member.check_cluster(cluster_id)?;
+        self.member.check_has_peers()?;
         let view = &self.member.view;
         // This wait needs no timeout: the caller has a deadline and cancels the RPC.
         let reached = view.wait_for(|view| view.applied_index() >= index).await;
@@ -326,6 +328,18 @@ impl PeerServiceInner {
         }
         if self.view.get().state.is_removed(id) {
             return Err(Status::failed_precondition(SENDER_REMOVED_MESSAGE));
+        }
+        self.check_has_peers()
+    }
+
+    /// Rejects every sender while this member is the only one. Such a member commits the addition of a peer by itself, so it
+    /// cannot lag behind that. Until then, a joining member needs only the list of members.
+    fn check_has_peers(&self) -> Result<(), Status> {
+        let state = &self.view.get().state;
+        if state.members().map(|(id, _)| id).eq([self.member_id]) {
+            return Err(Status::failed_precondition(
+                "this cluster has no other member; run `etcdctl member add` first",
+            ));
         }
         Ok(())
     }

@@ -4,7 +4,9 @@ use super::cluster::{ELECTION, NodeTestCluster, TIMEOUT, put, simulate, write};
 use crate::node::NodeStatus;
 use crate::node::versions::handshake::attach_version;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::pb::gatehousepb::{ForwardRequest, RaftFrame};
+use crate::pb::gatehousepb::{
+    DigestRequest, ForwardRequest, MembersRequest, RaftFrame, SnapshotPart,
+};
 use crate::platform::{Channel, ChannelOptions, random_u64};
 use crate::state::Version;
 use crate::wire::entry;
@@ -349,5 +351,45 @@ fn invalid_forwarded_proposals_are_rejected() {
         let result = client.propose(foreign).await;
         assert_eq!(result.unwrap_err().code(), Code::FailedPrecondition);
         timeout(TIMEOUT, cluster.converge()).await.unwrap();
+    });
+}
+
+#[test]
+fn sole_member_serves_only_the_list_of_members_on_its_peer_port() {
+    simulate(31, 0.0, || async {
+        let cluster = NodeTestCluster::start(1, 31);
+        let node = cluster.node(cluster.leader().await).await;
+        write(&node, "k", "v").await.unwrap();
+        let proposal = ForwardRequest {
+            cluster_id: CLUSTER,
+            term: node.status().term,
+            entries: vec![entry::encode(&put(&node, "k", "forged"))],
+        };
+        let calls = async move {
+            let channel = Channel::new("10.0.0.1:2380".to_owned(), ChannelOptions::default());
+            let mut client = PeerClient::new(channel);
+            let mut request = Request::new(MembersRequest {});
+            attach_version(Version::CURRENT, request.metadata_mut());
+            client.members(request).await.unwrap();
+            let (cluster_id, sender) = (CLUSTER, 2);
+            let part = SnapshotPart {
+                cluster_id,
+                sender,
+                ..SnapshotPart::default()
+            };
+            let digest = DigestRequest {
+                cluster_id,
+                index: 1,
+            };
+            let heartbeat = frame(&message(MessageType::MsgHeartbeat, sender, 1));
+            [
+                client.propose(proposal).await.err().map(|it| it.code()),
+                client.snapshot(part).await.err().map(|it| it.code()),
+                client.digest(digest).await.err().map(|it| it.code()),
+                stream_error_after(&mut client, heartbeat).await,
+            ]
+        };
+        let codes = cluster.run_on(1, calls).await;
+        assert_eq!(codes, [Some(Code::FailedPrecondition); 4]);
     });
 }
