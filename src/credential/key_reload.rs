@@ -137,6 +137,7 @@ impl KeyReloader {
         match parsed {
             Ok(mut keys) => {
                 planted_keep_old_keys(&mut keys, &loaded.keys);
+                keys.succeed(&loaded.keys);
                 loaded.keys = Arc::new(keys);
                 loaded.reloads += 1;
                 self.current.set(loaded.clone());

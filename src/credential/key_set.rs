@@ -43,9 +43,12 @@ pub(super) struct JwtKeyFileContents {
 }
 
 /// A key that a member trusts to verify JWTs, together with the rules that the claims of those JWTs must meet.
+#[derive(Clone)]
 pub(super) struct TrustedKey {
     listed: JwksKey,
     rules: JwtClaimRequirements,
+    /// Number of the first key set since which the key has been trusted without interruption.
+    since: u64,
 }
 
 impl TrustedKey {
@@ -68,6 +71,8 @@ impl TrustedKey {
 /// The keys with which a member signs and verifies JWTs.
 #[derive(Clone, Default)]
 pub(super) struct JwtKeySet {
+    /// Number of key sets that the member had before this one.
+    number: u64,
     pub(super) signing: Option<SigningKey>,
     pub(super) trusted: Vec<Arc<TrustedKey>>,
     /// One message for each key of the JWKS file that cannot be used.
@@ -167,14 +172,31 @@ impl JwtKeySet {
         }
         for listed in keys {
             let rules = rules.clone();
-            self.trusted.push(Arc::new(TrustedKey { listed, rules }));
+            self.trusted.push(Arc::new(TrustedKey {
+                listed,
+                rules,
+                since: 0,
+            }));
         }
     }
 
-    /// Whether this set trusts `key`: it contains the same key material, with the same rules for claims.
+    /// Whether `key`, which is from this set or an earlier one, has been trusted ever since.
     pub(super) fn trusts(&self, key: &TrustedKey) -> bool {
+        self.find(key).is_some_and(|own| own.since == key.since)
+    }
+
+    /// Makes this set the successor of `previous`.
+    pub(super) fn succeed(&mut self, previous: &JwtKeySet) {
+        self.number = previous.number + 1;
+        for key in &mut self.trusted {
+            Arc::make_mut(key).since = previous.find(key).map_or(self.number, |it| it.since);
+        }
+    }
+
+    /// Returns the key with the same key material and the same rules for claims.
+    fn find(&self, key: &TrustedKey) -> Option<&Arc<TrustedKey>> {
         let mut trusted = self.trusted.iter();
-        trusted.any(|own| own.listed.key == key.listed.key && own.rules == key.rules)
+        trusted.find(|own| own.listed.key == key.listed.key && own.rules == key.rules)
     }
 
     /// Returns a signed JWT with `claims`, or `None` if there is no signing key. If the member's JWKS file gives the

@@ -327,6 +327,13 @@ fn jwt_stays_valid_until_the_old_public_key_is_removed() {
     assert!(user_of(&jwt, &new).is_ok() && removal.has_happened());
     reload(&jwt);
     assert_eq!(jwt.key_status().reloads, 2);
+    // A stream that was not read in between must end although the key is back.
+    files.write(
+        "pub",
+        [data!("ed25519.pub"), data!("ed25519-next.pub")].concat(),
+    );
+    reload(&jwt);
+    assert!(removal.has_happened() && !jwt.verify(&old, NOW).unwrap().1.has_happened());
 }
 
 #[test]

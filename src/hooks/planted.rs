@@ -407,7 +407,7 @@ bugs! {
     /// A backup fails when its token expires or is evicted.
     RunningBackupB = "running-backup/b" [P16],
     /// A backup continues if its member applies a revocation and a new grant in one batch.
-    RunningBackupC = "running-backup/c" [P16],
+    RunningBackupC = "running-backup/c" [P13 P16],
     /// A backup lacks the revision of the last compaction.
     BackupContentsA = "backup-contents/a" [P26],
     /// The checksum of a backup is not verified.

@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 #[derive(Default)]
 pub(crate) struct AuthChangeSubscribers(Mutex<Vec<Weak<AuthChangeSubscription>>>);
 
-/// Keeps the newest state that follows an auth change and meets a condition.
+/// Keeps the newest state that follows an auth change and meets a condition, or that is from a snapshot with auth
+/// changes, of which any may have met it.
 pub(crate) struct AuthChangeSubscription {
     condition: Box<dyn Fn(&State) -> bool + Send + Sync>,
     newest: WatchChannelSender<Option<State>>,
@@ -26,6 +27,13 @@ impl AuthChangeSubscribers {
         }
     }
 
+    /// Publishes the `state` of a snapshot that has auth changes.
+    pub(super) fn publish_snapshot(&self, state: &State) {
+        for subscription in self.list().iter().filter_map(Weak::upgrade) {
+            subscription.newest.set(Some(state.clone()));
+        }
+    }
+
     /// The event loop evaluates `condition`, so it must be cheap.
     pub(crate) fn subscribe(
         &self,
@@ -36,7 +44,9 @@ impl AuthChangeSubscribers {
             newest: watched(None).0,
         });
         let mut list = self.list();
-        list.retain(|it| it.strong_count() > 0);
+        if list.len() == list.capacity() {
+            list.retain(|it| it.strong_count() > 0);
+        }
         list.push(Arc::downgrade(&subscription));
         subscription
     }
@@ -48,7 +58,13 @@ impl AuthChangeSubscribers {
 }
 
 impl AuthChangeSubscription {
-    /// Waits for a state after the log index `index` that meets the condition.
+    /// Returns the kept state, if it is after the log index `index`.
+    pub(crate) fn newest_after(&self, index: u64) -> Option<State> {
+        let newest = self.newest.watched().get();
+        newest.filter(|it| it.meta().applied_index > index)
+    }
+
+    /// Waits until a state after the log index `index` is kept.
     pub(crate) async fn after(&self, index: u64) -> Option<State> {
         let is_later = |it: &Option<State>| {
             it.as_ref()

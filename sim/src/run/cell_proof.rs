@@ -204,7 +204,9 @@ fn answer(cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
         Some(Outcome::Unknown { message, .. }) if message == V2_NO_VALUE => Ok(CellAnswer::Denied),
         // `docs/auth.md`: "Without a quorum, the call fails with `Unavailable`".
         Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message })
-            if code == "Unavailable" && has_no_quorum && is_from_member(message) =>
+            if code == "Unavailable"
+                && is_from_member(message)
+                && (has_no_quorum || message.contains("interrupted by a snapshot")) =>
         {
             Ok(CellAnswer::Unavailable)
         }

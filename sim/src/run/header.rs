@@ -41,6 +41,7 @@ pub(super) fn header(
     header.leader_restarts_leases = true;
     header.resumes_after_login = etcd.is_none();
     header.checks_backups_per_entry = etcd.is_none();
+    header.ends_every_stream = etcd.is_none();
     header.logs_v2_callers =
         etcd.is_none() && !plan.cluster.v2_checked_by_receiver && plan.cluster.versions.is_empty();
     header.versions.clone_from(&plan.cluster.versions);

@@ -1,7 +1,10 @@
 //! Compares the table "When a revocation takes effect" of `docs/auth.md` with what the callers of the matrix get.
 
+use gatehouse::planted::Bug;
 use gatehouse_judge::Diagnosis;
+use gatehouse_judge::record::Op;
 use gatehouse_sim::matrix::{Cell, Credential, Phase, Staleness, State};
+use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{CellAnswer, RunOptions, run};
 
 /// A row of the table: its first words, the cells in which it lets access last, and cells in which access must last.
@@ -192,4 +195,88 @@ fn access_that_no_row_allows_is_reported() {
 fn deposed_leader_tells_a_revoked_user_nothing_about_a_learner() {
     let cell = Cell::named("member-promote--role-revoked--deposed--after--simple--grpc--default");
     assert_eq!(answer(&cell.unwrap()), Some(CellAnswer::Denied));
+}
+
+/// Returns the plan of a cell in which the caller has `role`, and the position of the step `change`.
+fn plan_with_role(name: &str, role: &str) -> (Plan, usize) {
+    let cell = Cell::named(&format!("{name}--grpc--default")).unwrap();
+    let mut plan = cell.plan();
+    let steps = plan.setup.iter_mut().chain(&mut plan.clients[0].steps);
+    for step in steps {
+        if let Op::GrantRole { role: own, .. } | Op::RevokeRole { role: own, .. } = &mut step.op {
+            *own = if &**own == "root" {
+                own.clone()
+            } else {
+                role.into()
+            };
+        }
+    }
+    let mut steps = plan.clients[0].steps.iter();
+    let change = steps.position(|it| it.label.as_deref() == Some("change"));
+    (plan, change.unwrap())
+}
+
+fn outcome(plan: Plan, bug: Option<&str>) -> (Option<CellAnswer>, Option<String>) {
+    let options = RunOptions {
+        bug: bug.map(|it| Bug::named(it)[0]),
+        ..RunOptions::default()
+    };
+    let run = run(&plan.into(), 1, &options);
+    (run.notes.cell_answer, run.verdict.property)
+}
+
+#[test]
+fn revocation_ends_an_open_call_even_if_it_is_undone() {
+    use CellAnswer::{Denied, Unavailable};
+    for (call, role, state, expected, bug) in [
+        (
+            "range-stream",
+            "app",
+            "leader",
+            Denied,
+            Some("range-stream-checked-once"),
+        ),
+        ("range-stream", "app", "caught-up", Unavailable, None),
+        (
+            "snapshot",
+            "gatehouse:backup",
+            "lagging",
+            Denied,
+            Some("running-backup/c"),
+        ),
+        ("snapshot", "root", "caught-up", Unavailable, None),
+        ("lock", "app", "lagging", Denied, None),
+    ] {
+        let name = format!("{call}--role-revoked--{state}--open--simple");
+        let (mut plan, change) = plan_with_role(&name, role);
+        let grant = toml::from_str(&format!("do='grant-role'\nuser='alice'\nrole='{role}'"));
+        plan.clients[0].steps.insert(change + 1, grant.unwrap());
+        assert_eq!(
+            outcome(plan.clone(), None),
+            (Some(expected), None),
+            "{name}"
+        );
+        if bug.is_some() {
+            assert_eq!(outcome(plan, bug).1.as_deref(), Some("P13"), "{name}");
+        }
+    }
+}
+
+#[test]
+fn backup_of_an_administrator_ends_with_its_credential() {
+    for (change, credential, bug) in [
+        ("user-deleted", "simple", "running-backup/a"),
+        ("key-removed", "jwt", "key-rotation/f"),
+        ("token-expired", "provider", "key-rotation/f"),
+    ] {
+        let name = format!("snapshot--{change}--leader--open--{credential}");
+        let (mut plan, change) = plan_with_role(&name, "root");
+        // The checker gives a member over a second to notice an expiry.
+        let wait = toml::from_str("do='auth-status'\nanonymous=true\nafter_ms=1000");
+        plan.clients[0].steps.insert(change + 1, wait.unwrap());
+        let denied = (Some(CellAnswer::Denied), None);
+        assert_eq!(outcome(plan.clone(), None), denied, "{name}");
+        let found = outcome(plan, Some(bug)).1;
+        assert!(matches!(found.as_deref(), Some("P13" | "P16")), "{name}");
+    }
 }

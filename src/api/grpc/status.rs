@@ -84,6 +84,10 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unavailable,
             "etcdserver: the watch's token is no longer valid; open it again with a new token",
         )),
+        ApiError::StreamInterrupted => Some((
+            Code::Unavailable,
+            "etcdserver: stream interrupted by a snapshot with auth changes; repeat the call",
+        )),
         ApiError::WatchInterrupted => Some((
             Code::Unavailable,
             "etcdserver: watch interrupted by a snapshot with auth changes; open it again",

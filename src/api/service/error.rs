@@ -103,6 +103,9 @@ pub(crate) enum ApiError {
     /// client is expected to open a new watch, for which the permission is checked again.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
+    /// Like [`ApiError::WatchInterrupted`], for a RangeStream or a backup.
+    #[error("stream interrupted by a snapshot with auth changes; repeat the call")]
+    StreamInterrupted,
     /// Auth was enabled while an anonymous watch stream was open. The client is expected to log in and to open the
     /// watch again.
     #[error("authentication was enabled; log in and open the watch again")]

@@ -24,6 +24,7 @@ mod queue;
 mod range_stream;
 mod staleness;
 pub(super) mod startup;
+mod stream_access;
 mod token_validity;
 pub(super) mod v2;
 mod validate;

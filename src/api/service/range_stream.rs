@@ -9,15 +9,15 @@ use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
+use super::stream_access::StreamAccess;
 use super::validate;
-use crate::credential::jwt::JwtKeyRemovalSignal;
 #[cfg(simulated)]
 use crate::hold::{self, HoldPoint};
 use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::charge_reads;
-use crate::state::{ApplyError, Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
+use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult, State};
 use crate::tuning;
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
@@ -29,9 +29,7 @@ pub(in crate::api) struct RangeResponseChunks {
     /// The call's `x-request-id`.
     #[cfg(simulated)]
     call: String,
-    /// The caller's permission for this range is checked again for each further chunk.
-    access: (Caller, KeyAndRangeEnd),
-    key_removal: JwtKeyRemovalSignal,
+    access: StreamAccess,
     first_chunk: Option<pb::RangeResponse>,
     /// Revision at which the values are read.
     revision: i64,
@@ -55,8 +53,22 @@ impl Api {
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
         let read_request = RangeOrReadOnlyTxn::Range(&range);
-        let ResolvedCaller { caller, view } =
-            self.resolve_read(call, serializable, read_request).await?;
+        let mut resolved = self.resolve_read(call, serializable, read_request).await?;
+        let mut access = loop {
+            let (caller, keys) = (resolved.caller.clone(), range.range.clone());
+            let permit = move |state: &State| match planted(Bug::RangeStreamCheckedOnce) {
+                true => Ok(()),
+                false => state.permit_open_watch(&caller, &keys),
+            };
+            let access = StreamAccess::follow(&self.node, call, permit);
+            if self.node.view().state.meta().generation == resolved.view.state.meta().generation {
+                break access;
+            }
+            // `access` has missed an auth change.
+            resolved = self.resolve_for_keys(call).await?;
+        };
+        let ResolvedCaller { caller, view } = resolved;
+        access.index = view.applied_index();
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
         let revision = match range.revision {
@@ -79,8 +91,7 @@ impl Api {
             node: self.node.clone(),
             #[cfg(simulated)]
             call: call.id().to_owned(),
-            access: (caller, keys.range),
-            key_removal: call.token_validity().unwrap_or_default().into_key_removal(),
+            access,
             first_chunk: None,
             _planted_view: planted(Bug::UnreadStreamPinsStoreA).then(|| Arc::clone(&view)),
             revision,
@@ -100,13 +111,8 @@ impl RangeResponseChunks {
         }
         #[cfg(simulated)]
         hold::pass(self.node.member_id(), HoldPoint::RangeChunk(&self.call)).await;
-        let (view, (caller, range)) = (self.node.view(), &self.access);
-        if self.key_removal.has_happened() && view.state.auth_enabled() {
-            return Err(ApplyError::InvalidAuthToken.into());
-        }
-        if !planted(Bug::RangeStreamCheckedOnce) {
-            view.state.permit_open_watch(caller, range)?;
-        }
+        let view = self.node.view();
+        self.access.check(&view.state)?;
         self.read_chunk(&view)
     }
 

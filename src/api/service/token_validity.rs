@@ -2,7 +2,6 @@
 
 use super::error::ApiError;
 use crate::credential::jwt::JwtKeyRemovalSignal;
-use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use std::future::pending;
 use std::time::Duration;
@@ -38,14 +37,6 @@ impl TokenValidity {
         TokenValidity {
             expiry: None,
             ..self
-        }
-    }
-
-    /// Returns the one condition that also applies to a response in chunks.
-    pub(super) fn into_key_removal(self) -> JwtKeyRemovalSignal {
-        match planted(Bug::KeyRotationF) {
-            true => JwtKeyRemovalSignal::default(),
-            false => self.key_removal,
         }
     }
 

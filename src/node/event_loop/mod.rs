@@ -488,12 +488,18 @@ impl EventLoop {
             term,
             values,
         });
+        let generation = |view: &ReadView| view.state.meta().generation;
+        let skips_auth_changes =
+            results.installed && generation(&view) != generation(&self.view.watched().get());
         self.watches.queue_changes_and_publish(
             &results.effects,
             results.installed,
             view,
             &self.view,
         );
+        if skips_auth_changes {
+            self.auth_changes.publish_snapshot(&self.applier.state);
+        }
         self.auth_changes.publish(&results.effects);
         self.observer.observe(ObservedEvent::Published { index });
         self.observer.published_state(&self.applier.state);

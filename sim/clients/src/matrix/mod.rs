@@ -168,7 +168,7 @@ impl Cell {
             (change.name == "permission-reduced" && is_v2, "a grant of the v2 API only adds to a role"),
             (call.kind == Kind::Reuse && phase != Phase::Open, "only an open stream has a second watch"),
             (call.kind == Kind::Reuse && ends_in_time, "the member ends the stream before the second watch"),
-            (has_chunks && change.name == "token-expired", "an expiry does not end a response in chunks"),
+            (has_chunks && change.name == "token-expired" && !ends_in_time, "the expiry of a login does not end a response in chunks"),
             (change.is_about_roles() && matches!(needs, Open | Known), "the call needs no role"),
             (change.name == "role-deleted" && needs == Admin, "the role root cannot be deleted"),
             (call.kind == Kind::Login && (change.name == "auth-enabled" || change.wait_ms > 0), "a login needs auth, and no token"),

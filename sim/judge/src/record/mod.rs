@@ -142,6 +142,10 @@ pub struct Header {
     /// miss such a revocation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub checks_backups_per_entry: bool,
+    /// Whether a RangeStream and every backup must end like a watch. Up to release 0.8, a backup of `root` ran to its end,
+    /// and both outlived a provider's token and some revocations that were undone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_every_stream: bool,
     /// Whether the log entry of each v2 request names its caller, so that a `change` record must. That is not so with
     /// `--v2-auth=receiver` or with members of earlier versions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,4 +1,4 @@
-//! Ends a running backup when its caller loses the role `gatehouse:backup` or its credential, stops reading, or reads so
+//! Ends a running backup when its caller loses its access, stops reading, or reads so
 //! slowly that the store grows.
 //!
 //! A background task reads the backup and watches for these conditions. A check before each chunk would not be enough,
@@ -7,16 +7,15 @@
 use super::backup_chunks::BackupChunkStream;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
+use crate::api::service::stream_access::StreamAccess;
 use crate::audit::CallAuditRecorder;
-use crate::credential::jwt::JwtKeyRemovalSignal;
-use crate::node::{AuthChangeSubscription, Node, NodeError};
+use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::preemption;
 use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -35,52 +34,29 @@ const ADMIN_IDLE_MIN: Duration = Duration::from_secs(10);
 /// Result of reading from a backup stream: the next chunk, `None` at the end of the backup, or an error.
 type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
-/// A backup whose caller can lose the permission for it.
-pub(super) struct RevocableBackup {
-    pub(super) caller: Caller,
-    /// Log index of the state in the backup.
-    pub(super) index: u64,
-    /// From [`follow_denials`], called before the backup was taken.
-    pub(super) denials: Arc<AuthChangeSubscription>,
-    /// Whether the call had a token. An anonymous caller's was ignored, because auth was off.
-    pub(super) has_token: bool,
-    pub(super) key_removal: JwtKeyRemovalSignal,
-}
-
-/// Starts to look for auth changes after which `caller` may not continue a backup.
-pub(super) fn follow_denials(node: &Node, caller: Caller) -> Arc<AuthChangeSubscription> {
-    let is_denied = move |state: &State| check_running_backup(state, &caller).is_err();
-    node.auth_changes().subscribe(is_denied)
-}
-
 pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
 
 impl SnapshotRpcResponseStream {
-    /// Starts sending the backup `chunks`. The stream ends with an error if the caller of `revocable` loses the
-    /// permission to take backups. `call` is the Snapshot call.
+    /// Starts sending the backup `chunks`. The stream ends with an error when `access`
+    /// does. `call` is the Snapshot call.
     pub(super) fn spawn(
         chunks: BackupChunkStream,
         node: Node,
-        revocable: Option<RevocableBackup>,
+        access: StreamAccess,
         is_admin: bool,
         call: &CallContext,
     ) -> SnapshotRpcResponseStream {
         let (call_id, audit) = (call.id().to_owned(), call.audit().clone());
+        let has_token = call.token().is_some();
         let (sender, receiver) = mpsc::channel(1);
         preemption::spawn(async move {
             let idle_min = match is_admin {
                 true => ADMIN_IDLE_MIN,
                 false => Duration::ZERO,
             };
-            let denied = async {
-                match revocable {
-                    Some(backup) => wait_for_denial(&node, backup, &call_id, &audit).await,
-                    None => std::future::pending().await,
-                }
-            };
             let error = tokio::select! {
                 biased;
-                error = denied => error,
+                error = wait_for_denial(&node, access, has_token, &call_id, &audit) => error,
                 forwarded = forward(chunks, &sender, &node, idle_min) => match forwarded {
                     Ok(()) if planted(Bug::LeakB) => std::future::pending().await,
                     Ok(()) => return,
@@ -140,40 +116,27 @@ async fn forward(
     }
 }
 
-/// Waits until the caller of `backup` loses the permission to take backups, or until the member stops. Returns the error
-/// with which the running backup must end.
+/// Waits until `access` ends or the member stops, and returns the error with which the running backup must end.
 async fn wait_for_denial(
     node: &Node,
-    backup: RevocableBackup,
+    access: StreamAccess,
+    has_token: bool,
     call_id: &str,
     audit: &CallAuditRecorder,
 ) -> ApiError {
-    let untrusted = async {
-        backup.key_removal.wait().await;
-        node.wait_for_view(|view| view.state.auth_enabled()).await
-    };
-    let state = tokio::select! {
-        biased;
-        Some(state) = backup.denials.after(backup.index), if !planted(Bug::RunningBackupC) => Some(state),
-        // A revocation can also arrive in a snapshot.
-        view = node.wait_for_view(|view| check_running_backup(&view.state, &backup.caller).is_err()) => {
-            view.map(|view| view.state.clone())
-        }
-        view = untrusted => view.map(|view| view.state.clone()),
-    };
-    let Some(state) = state else {
+    let Some(state) = access.ended(node).await else {
         return NodeError::Stopped.into();
+    };
+    let error = match access.error(&state) {
+        // The token was ignored, because auth was off.
+        ApiError::Refused(ApplyError::UserEmpty) if has_token => ApplyError::InvalidAuthToken,
+        ApiError::Refused(error) => error,
+        other => return other,
     };
     node.observer().observe(ObservedEvent::Served {
         call: call_id,
         index: state.meta().applied_index,
     });
-    let error = match check_running_backup(&state, &backup.caller) {
-        Err(ApplyError::UserEmpty) if backup.has_token => ApplyError::InvalidAuthToken,
-        Err(error) => error,
-        // The key was removed.
-        Ok(()) => ApplyError::InvalidAuthToken,
-    };
     audit.deny_stream(&error, &state);
     error.into()
 }
@@ -182,7 +145,7 @@ async fn wait_for_denial(
 ///
 /// The check still passes if the caller's token has merely expired. It fails if the user has lost the permission, has a
 /// new password or was deleted. The error is the one that a new Snapshot call would get.
-fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError> {
+pub(super) fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError> {
     let check = |caller: &Caller| {
         state.check_requirement(
             const { RpcAuthorisationRequirement::of("Snapshot") },

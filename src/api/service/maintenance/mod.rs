@@ -11,13 +11,14 @@ use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::limits;
+use super::stream_access::StreamAccess;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::blocking;
-use crate::state::{ApplyError, RpcAuthorisationRequirement, Version};
+use crate::state::{ApplyError, RpcAuthorisationRequirement, State, Version};
 use alarm::active_alarms;
-use backup_access::{RevocableBackup, SnapshotRpcResponseStream, follow_denials};
+use backup_access::{SnapshotRpcResponseStream, check_running_backup};
 use backup_chunks::BackupChunkStream;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -191,7 +192,9 @@ impl Api {
             Err(_) => &self.limits.other_backups,
         };
         let share = limits::acquire(limit, call.owner(), 1)?;
-        let denials = follow_denials(&self.node, caller.clone());
+        let own = caller.clone();
+        let permit = move |state: &State| check_running_backup(state, &own);
+        let mut access = StreamAccess::follow(&self.node, call, permit);
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
         if state.auth_enabled() && !view.state.auth_enabled()
             || state.has_users() && !view.state.has_users()
@@ -217,22 +220,14 @@ impl Api {
             buffer: Bytes::new(),
             _share: share,
         };
-        // As in etcd, an administrator's backup is sent to the end without further permission checks. While auth is
-        // disabled, every caller counts as one, but only until auth is enabled.
+        access.index = state.meta().applied_index;
         let is_admin = state.check_admin(&caller).is_ok();
-        let revocable = (!is_admin || !state.auth_enabled()).then(|| RevocableBackup {
-            caller,
-            index: state.meta().applied_index,
-            denials,
-            has_token: call.token().is_some(),
-            key_removal: call.token_validity().unwrap_or_default().into_key_removal(),
-        });
         // The stream's task may record a denial at once, which must follow this record.
         self.audit_end(call.audit(), None);
         Ok(Some(SnapshotRpcResponseStream::spawn(
             chunks,
             self.node.clone(),
-            revocable,
+            access,
             is_admin,
             call,
         )))

@@ -1,5 +1,5 @@
-//! Checks that a RangeStream or a backup gets no further chunk once its member has made a revocation visible, or has
-//! removed the key of its JWT (P13). `docs/auth.md`: such a call "ends when the member applies the change".
+//! Checks that a RangeStream or a backup gets no further chunk once its member has made a revocation visible, has
+//! removed the key of its JWT, or has seen its provider's token expire (P13). `docs/auth.md`: such a call "ends when the member applies the change".
 //!
 //! A history shows the time of a chunk only if the plan holds the call before it.
 
@@ -11,6 +11,7 @@ use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{CallStage, HistoryEventKind};
 use crate::report::findings::CheckFindings;
+use crate::rules::tokens::provider_expiry;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -21,6 +22,7 @@ pub(crate) struct ContinuedStreamChecker(BTreeMap<u64, ContinuedStream>);
 struct ContinuedStream {
     /// Number of the event after which the member read the last such chunk.
     event: usize,
+    at_us: u64,
     access: StreamAccess,
 }
 
@@ -32,7 +34,8 @@ impl ContinuedStreamChecker {
                 && *stage == CallStage::Streaming
                 && evidence.run.calls.get(call).is_some_and(|it| it.is_ok())
             {
-                streams.entry(*call).or_default().event = at.event;
+                let stream = streams.entry(*call).or_default();
+                (stream.event, stream.at_us) = (at.event, at.at_us);
             }
         }
         ContinuedStreamChecker(streams)
@@ -75,15 +78,22 @@ impl ContinuedStream {
         {
             return Some(format!("applied the loss of its access at index {index}"));
         }
+        let mut states = call.last_served_index..=applied.max_during(call);
+        let has_auth =
+            |index| (evidence.log.entry(index)).is_some_and(|it| it.applied.auth_enabled);
+        if self.access.caller.is_none() || !states.all(has_auth) {
+            return None;
+        }
+        if evidence.history.header.ends_every_stream
+            && provider_expiry::has_ended(evidence, call, self.at_us)
+        {
+            return Some("passed the expiry of its provider's token".to_owned());
+        }
         let key = evidence.jwt_keys.signer(call.token)?;
         let load = (evidence
             .jwt_keys
             .during(call.member, self.event..=self.event))
         .last()?;
-        let mut states = call.last_served_index..=applied.max_during(call);
-        let has_auth =
-            |index| (evidence.log.entry(index)).is_some_and(|it| it.applied.auth_enabled);
-        (self.access.caller.is_some() && !load.trusted.contains(&key) && states.all(has_auth))
-            .then(|| format!("removed key {key}, the key of its JWT"))
+        (!load.trusted.contains(&key)).then(|| format!("removed key {key}, the key of its JWT"))
     }
 }

@@ -1,6 +1,5 @@
-//! Checks backups that take a while (P16). `docs/auth.md` says: "A backup that is still running fails as
-//! soon as its member applies the revocation, a new password for the user, or the user's deletion. It does not fail
-//! when its token expires." This applies to callers who are not administrators.
+//! Checks backups that take a while (P16). `docs/auth.md` says that a running backup "ends when the member applies the
+//! change". The expiry of a login's token does not end it.
 
 use super::stream_access::StreamAccess;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
@@ -11,7 +10,7 @@ use crate::property::Property;
 use crate::record::{Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
-use crate::rules::tokens::key_rotation;
+use crate::rules::tokens::{key_rotation, provider_expiry};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -122,9 +121,10 @@ impl RunningBackup {
         match (outcome, self.access.denied_since) {
             (Outcome::Refused { message, .. }, None) => {
                 let (index, error) = self.denial_index.zip(Refusal::from_message(message))?;
-                let lost_key = error == Refusal::InvalidToken
-                    && key_rotation::may_be_untrusted(evidence, call);
-                (!lost_key).then(|| format!(
+                let lost_token = error == Refusal::InvalidToken
+                    && (key_rotation::may_be_untrusted(evidence, call)
+                        || provider_expiry::may_have_ended(evidence, call));
+                (!lost_token).then(|| format!(
                     "was ended with \"{message}\" at index {index}, although its user still had the permission"
                 ))
             }

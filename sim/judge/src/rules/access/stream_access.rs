@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 
 #[derive(Default)]
 pub(super) struct StreamAccess {
-    /// The caller, once the replay has reached the state that started the stream. A backup of `root` has none, because it
-    /// runs to its end.
+    /// The caller, once the replay has reached the state that started the stream. In a history without
+    /// `ends_every_stream`, a backup of `root` has none, because it ran to its end.
     pub(super) caller: Option<WatcherIdentity>,
     /// Log index from which the stream may not continue.
     pub(super) denied_since: Option<u64>,
@@ -17,7 +17,8 @@ pub(super) struct StreamAccess {
 
 impl StreamAccess {
     /// Visits the state in `pass.model`, which the log indices `indices` have. `lifetime` are the indices that the member
-    /// had while `call` was streaming. Unless `is_final`, a grant undoes an earlier denial.
+    /// had while `call` was streaming. In a history without `ends_every_stream`, a grant undoes an earlier denial unless
+    /// `is_final`.
     pub(super) fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
@@ -27,7 +28,10 @@ impl StreamAccess {
         is_final: bool,
     ) {
         let accounts = pass.model.accounts();
-        let runs_to_end = matches!(call.op, Op::Snapshot {})
+        let is_strict = pass.evidence.history.header.ends_every_stream;
+        let is_final = is_final || is_strict && self.denied_since.is_some();
+        let runs_to_end = !is_strict
+            && matches!(call.op, Op::Snapshot {})
             && accounts.is_enabled()
             && accounts.is_admin(pass.evidence.run.user_of(call));
         if indices.contains(lifetime.start()) && !runs_to_end {

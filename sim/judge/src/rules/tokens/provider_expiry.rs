@@ -20,11 +20,8 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
         let Some((end, _)) = call.returned() else {
             continue;
         };
-        let token = call.token.and_then(|login| evidence.run.signed.get(&login));
-        let token = token.filter(|token| token.revision == IssuedJwt::NO_REVISION);
-        let problem = if call.stream_error() == Some(EXPIRED)
-            && !(token.is_some() && may_be_expired(evidence, call))
-        {
+        let token = provider_token(evidence, call);
+        let problem = if call.stream_error() == Some(EXPIRED) && !may_have_ended(evidence, call) {
             Some(
                 "was ended for an expired token, but had no expired token of an identity provider"
                     .to_owned(),
@@ -39,6 +36,28 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
             findings.violation(end.event, Property::P29, &sentence, calls);
         }
     }
+}
+
+/// Whether `call` has a provider's token that may have expired while it ran.
+pub(crate) fn may_have_ended(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
+    provider_token(evidence, call).is_some() && may_be_expired(evidence, call)
+}
+
+/// Whether `call` has a provider's token whose expiry its member must have noticed by `at_us`.
+pub(crate) fn has_ended(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>, at_us: u64) -> bool {
+    // The member's timer may run slow.
+    let since_us = at_us.saturating_sub(CLOCK_CHECK_US * 5 / 4);
+    let (earliest, _) = (evidence.timeline.clocks).reading_range(call.member, since_us, at_us);
+    provider_token(evidence, call)
+        .is_some_and(|token| earliest.saturating_sub(token.expires_us) >= ROUNDING_US)
+}
+
+fn provider_token<'e>(
+    evidence: &'e GatehouseFacts<'_>,
+    call: &ClientCall<'_>,
+) -> Option<&'e IssuedJwt> {
+    let token = evidence.run.signed.get(&call.token?)?;
+    (token.revision == IssuedJwt::NO_REVISION).then_some(token)
 }
 
 /// Longest time between two checks of a running call's token against the wall clock, which can jump.

@@ -319,6 +319,7 @@ fn saved_history_loads_unchanged() {
         leader_restarts_leases: true,
         resumes_after_login: true,
         checks_backups_per_entry: true,
+        ends_every_stream: true,
         logs_v2_callers: true,
         healthy_clients: vec!["alice".into()],
         compares_at_start: true,

@@ -1,0 +1,81 @@
+//! The rule that ends a response in chunks: a RangeStream or a backup. It is the rule of watches, whoever the caller is.
+//!
+//! A stream ends at the first auth change that denies it, even if a later one undoes that. It also ends with its JWT's key
+//! or its provider's token, and if its member skips auth changes by installing a snapshot.
+
+use super::call::CallContext;
+use super::error::ApiError;
+use super::token_validity::TokenValidity;
+use crate::node::{AuthChangeSubscription, Node};
+use crate::planted::{Bug, planted};
+use crate::state::{ApplyError, State};
+use std::sync::Arc;
+
+type PermissionCheck = Arc<dyn Fn(&State) -> Result<(), ApplyError> + Send + Sync>;
+
+pub(super) struct StreamAccess {
+    permit: PermissionCheck,
+    changes: Arc<AuthChangeSubscription>,
+    validity: TokenValidity,
+    /// Log index of the state that the stream sends.
+    pub(super) index: u64,
+}
+
+impl StreamAccess {
+    /// Starts to check each auth change with `permit`. The stream must not send a state with other users or roles than a view
+    /// that is loaded after this call, and the caller must set `index`.
+    pub(super) fn follow(
+        node: &Node,
+        call: &CallContext,
+        permit: impl Fn(&State) -> Result<(), ApplyError> + Send + Sync + 'static,
+    ) -> StreamAccess {
+        let permit: PermissionCheck = Arc::new(permit);
+        let check = Arc::clone(&permit);
+        let validity = call
+            .token_validity()
+            .filter(|_| !planted(Bug::KeyRotationF));
+        StreamAccess {
+            permit,
+            changes: (node.auth_changes()).subscribe(move |state| check(state).is_err()),
+            validity: validity.unwrap_or_default(),
+            index: 0,
+        }
+    }
+
+    /// Checks that the stream may send a chunk while the member is in `state`.
+    pub(super) fn check(&self, state: &State) -> Result<(), ApiError> {
+        self.permit(state)?;
+        match self.changes.newest_after(self.index) {
+            Some(state) => Err(self.error(&state)),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until the stream must end, and returns the state that ends it. Returns `None` if the member stops.
+    pub(super) async fn ended(&self, node: &Node) -> Option<State> {
+        let invalid_token = async {
+            self.validity.ended().await;
+            node.wait_for_view(|view| view.state.auth_enabled()).await
+        };
+        let view = tokio::select! {
+            biased;
+            Some(state) = self.changes.after(self.index), if !planted(Bug::RunningBackupC) => return Some(state),
+            view = node.wait_for_view(|view| (self.permit)(&view.state).is_err()) => view,
+            view = invalid_token => view,
+        };
+        view.map(|view| view.state.clone())
+    }
+
+    /// Returns the error of a stream that `state` has ended.
+    pub(super) fn error(&self, state: &State) -> ApiError {
+        let denial = self.permit(state).err();
+        denial.map_or(ApiError::StreamInterrupted, ApiError::from)
+    }
+
+    fn permit(&self, state: &State) -> Result<(), ApplyError> {
+        if self.validity.check().is_err() && state.auth_enabled() {
+            return Err(ApplyError::InvalidAuthToken);
+        }
+        (self.permit)(state)
+    }
+}
