@@ -43,8 +43,7 @@ pub(crate) struct JwtKeyStatus {
     pub(crate) trusted: usize,
     /// Number of times that the JWT keys were reloaded because their files had changed.
     pub(crate) reloads: u64,
-    /// Whether the latest reload failed because the key files are unreadable or invalid. The member then still uses the
-    /// last valid keys.
+    /// Whether the latest reload failed because the key files are unreadable or invalid.
     pub(crate) is_outdated: bool,
 }
 

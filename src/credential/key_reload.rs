@@ -18,6 +18,9 @@ use std::time::Duration;
 /// because two consecutive reads must return the same contents.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Number of polls for which a member keeps keys that its files no longer confirm. That leaves two seconds to replace a file.
+const UNCONFIRMED_POLLS_MAX: u32 = 4;
+
 /// The options of `--auth-token jwt,…`.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,13 +62,12 @@ pub(super) struct CurrentJwtKeys {
     pub(super) keys: Arc<JwtKeySet>,
     /// Number of times that the JWT keys were reloaded because their files had changed.
     pub(super) reloads: u64,
-    /// Whether the latest reload failed because the key files are unreadable or invalid. `keys` then still holds the
-    /// last valid keys.
+    /// Whether the latest reload failed because the key files are unreadable or invalid.
     pub(super) is_outdated: bool,
 }
 
-/// The contents of all key files, or the reason why one cannot be read.
-type KeyFilesReadResult = Result<JwtKeyFileContents, String>;
+/// The contents of all key files, and the reason if one cannot be read. Such a file counts as empty.
+type KeyFilesReadResult = (JwtKeyFileContents, Result<(), String>);
 
 /// Keeps a member's JWT keys up to date with their files.
 pub(super) struct KeyReloader {
@@ -80,6 +82,8 @@ pub(super) struct KeyReloader {
     /// with this field and do nothing if it is equal. This avoids loading the same files, or logging the same error, at
     /// every poll.
     handled: KeyFilesReadResult,
+    /// Number of consecutive polls that found other contents than those of the current keys.
+    unconfirmed_polls: u32,
     current: WatchChannelSender<CurrentJwtKeys>,
 }
 
@@ -92,7 +96,8 @@ impl KeyReloader {
         settings: JwtSettings,
         mut reader: Box<dyn KeyFileReader>,
     ) -> Result<KeyReloader, String> {
-        let files = read_files(&settings, &mut *reader, None)?;
+        let (files, read) = read_files(&settings, &mut *reader, None);
+        read?;
         let keys = Arc::new(parse(&settings, &files)?);
         reader.loaded();
         let is_hmac = JwtKeyType::of_method(&settings.method) == Some(JwtKeyType::Hmac);
@@ -104,8 +109,9 @@ impl KeyReloader {
             settings,
             reader,
             secret: files.private.clone().filter(|_| is_hmac),
-            previous: Ok(files.clone()),
-            handled: Ok(files),
+            previous: (files.clone(), Ok(())),
+            handled: (files, Ok(())),
+            unconfirmed_polls: 0,
             current,
         })
     }
@@ -121,18 +127,27 @@ impl KeyReloader {
     ///
     /// - It may see a half-written file that is valid but lacks its last key.
     /// - It may see the old version of one file and the new version of another.
+    ///
+    /// Files that stay invalid or keep changing must not hide a revocation. After [`UNCONFIRMED_POLLS_MAX`] polls, the member
+    /// therefore trusts only the keys of the valid ones.
     pub(super) fn poll(&mut self) {
         let read = read_files(&self.settings, &mut *self.reader, self.secret.as_ref());
-        if read != self.previous {
-            self.previous = read;
+        let is_stable = read == std::mem::replace(&mut self.previous, read.clone());
+        let mut loaded = self.keys().get();
+        let is_new = read != self.handled;
+        if !is_new && !loaded.is_outdated {
+            self.unconfirmed_polls = 0;
             return;
         }
-        if read == self.handled {
+        let was_overdue = self.unconfirmed_polls > UNCONFIRMED_POLLS_MAX;
+        self.unconfirmed_polls = self.unconfirmed_polls.saturating_add(1);
+        let is_overdue = self.unconfirmed_polls > UNCONFIRMED_POLLS_MAX;
+        if !(is_new && (is_stable || is_overdue) || is_overdue && !was_overdue) {
             return;
         }
         self.handled = read.clone();
-        let mut loaded = self.keys().get();
-        let parsed = read.and_then(|files| parse(&self.settings, &files));
+        let (files, read) = read;
+        let parsed = read.and_then(|()| parse(&self.settings, &files));
         loaded.is_outdated = parsed.is_err();
         match parsed {
             Ok(mut keys) => {
@@ -140,19 +155,47 @@ impl KeyReloader {
                 keys.succeed(&loaded.keys);
                 loaded.keys = Arc::new(keys);
                 loaded.reloads += 1;
+                self.unconfirmed_polls = 0;
                 self.current.set(loaded.clone());
                 self.reader.loaded();
                 log_keys("reloaded the JWT keys", &loaded.keys);
+            }
+            Err(reason) if is_overdue => {
+                let mut keys = parse_valid_files(&self.settings, files);
+                keys.succeed(&loaded.keys);
+                let trusted = keys.trusted_names();
+                loaded.keys = Arc::new(keys);
+                self.current.set(loaded);
+                tracing::warn!(%reason, ?trusted, "the keys of an invalid JWT key file are not trusted until it is corrected");
             }
             Err(reason) => {
                 if planted(Bug::KeyRotationD) {
                     Arc::make_mut(&mut loaded.keys).trusted.clear();
                 }
                 self.current.set(loaded);
-                tracing::warn!(%reason, "cannot reload the JWT keys; the previous keys stay in use until the files are corrected");
+                tracing::warn!(%reason, "cannot reload the JWT keys; correct the file at once, or its keys are no longer trusted");
             }
         }
     }
+}
+
+/// Returns the keys of those `files` that are valid. A signing key needs its public key in a valid file, if there are any.
+fn parse_valid_files(settings: &JwtSettings, mut files: JwtKeyFileContents) -> JwtKeySet {
+    let is_valid = |public: Option<&KeyFile>, jwks: Option<&KeyFile>| {
+        let alone = JwtKeyFileContents {
+            private: None,
+            public: public.cloned().into_iter().collect(),
+            jwks: jwks.cloned(),
+        };
+        parse(settings, &alone).is_ok()
+    };
+    files.jwks.take_if(|file| !is_valid(None, Some(file)));
+    files.public.retain(|file| is_valid(Some(file), None));
+    let is_hmac = JwtKeyType::of_method(&settings.method) == Some(JwtKeyType::Hmac);
+    let may_sign = is_hmac || settings.public.is_empty() || !files.public.is_empty();
+    let signing = parse(settings, &files).ok().filter(|_| may_sign);
+    files.private = None;
+    (signing.or_else(|| parse(settings, &files).ok())).unwrap_or_default()
 }
 
 fn planted_keep_old_keys(new: &mut JwtKeySet, old: &JwtKeySet) {
@@ -189,21 +232,20 @@ fn read_files(
     reader: &mut dyn KeyFileReader,
     secret: Option<&KeyFile>,
 ) -> KeyFilesReadResult {
-    let mut read = |path: &PathBuf| match reader.read(path) {
-        Ok(bytes) => Ok(KeyFile {
-            error_prefix: format!("{}: ", path.display()),
-            bytes,
+    let mut result = Ok(());
+    let mut read = |path: &PathBuf| KeyFile {
+        error_prefix: format!("{}: ", path.display()),
+        bytes: reader.read(path).unwrap_or_else(|error| {
+            if result.is_ok() {
+                result = Err(format!("cannot read {}: {error}", path.display()));
+            }
+            Vec::new()
         }),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
     };
-    let private = match secret {
-        Some(secret) => Some(secret.clone()),
-        None => settings.private.as_ref().map(&mut read).transpose()?,
+    let files = JwtKeyFileContents {
+        private: (secret.cloned()).or_else(|| settings.private.as_ref().map(&mut read)),
+        public: settings.public.iter().map(&mut read).collect(),
+        jwks: settings.jwks.as_ref().map(read),
     };
-    let public: Result<_, _> = settings.public.iter().map(&mut read).collect();
-    Ok(JwtKeyFileContents {
-        private,
-        public: public?,
-        jwks: settings.jwks.as_ref().map(read).transpose()?,
-    })
+    (files, result)
 }

@@ -3,7 +3,7 @@
 //! `testdata/keys.jwks` and `testdata/service-account.tokens` were made from the PEM keys with Python's `cryptography`
 //! package, so they do not depend on the code under test.
 
-use super::jwt::{Jwt, JwtKeyStatus, JwtSettings, KeyFileReader};
+use super::jwt::{Jwt, JwtSettings, KeyFileReader};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{Algorithm, EncodingKey};
@@ -337,30 +337,70 @@ fn jwt_stays_valid_until_the_old_public_key_is_removed() {
 }
 
 #[test]
-fn previous_jwt_keys_stay_in_use_while_a_key_file_is_invalid() {
+fn previous_jwt_keys_stay_in_use_while_a_key_file_is_replaced() {
     let both = [data!("ed25519.pub"), data!("ed25519-next.pub")].concat();
     let (jwt, files) = signer("EdDSA", data!("ed25519.key"), &both);
-    let outdated = JwtKeyStatus {
-        trusted: 2,
-        reloads: 0,
-        is_outdated: true,
-    };
     let first_block = data!("ed25519.pub").len();
     // A file that is cut exactly after the first PEM block is still valid, so those lengths are skipped.
     let is_cut = |length: &usize| !(first_block - 1..=first_block).contains(length);
     let cut = (0..both.len() - 1).filter(is_cut).map(|end| &both[..end]);
+    let (_, removal) = jwt.verify(&login(&jwt), NOW).unwrap();
     for broken in cut.chain([data!("ed25519-next.pub"), data!("rsa.pub")]) {
         files.write("pub", broken);
-        reload(&jwt);
-        assert_eq!(jwt.key_status(), outdated, "{broken}");
+        (0..4).for_each(|_| jwt.poll_key_files());
+        let status = jwt.key_status();
+        assert!(status.trusted == 2 && status.is_outdated, "{broken}");
+        files.write("pub", &both);
+        jwt.poll_key_files();
+        assert!(!jwt.key_status().is_outdated && !removal.has_happened());
     }
-    files.0.lock().unwrap().remove(Path::new("pub"));
-    reload(&jwt);
-    assert_eq!(jwt.key_status(), outdated);
-    assert!(user_of(&jwt, &login(&jwt)).is_ok());
-    files.write("pub", &both);
-    reload(&jwt);
-    assert!(!jwt.key_status().is_outdated);
+}
+
+#[test]
+fn only_the_keys_of_valid_files_stay_trusted() {
+    let mut settings = provider_settings();
+    (settings.method, settings.private) = ("EdDSA".to_owned(), Some("key".into()));
+    settings.public = vec!["pub".into()];
+    let jwks = settings.jwks.clone().unwrap().display().to_string();
+    let (key, public) = (data!("ed25519.key"), data!("ed25519.pub"));
+    // The file and its successive contents; whether a login's token and a provider's work, and whether logins do.
+    for (name, texts, expected) in [
+        (&jwks[..], &[None][..], [true, false, true]),
+        (&jwks, &[Some("")], [true, false, true]),
+        (&jwks, &[Some("{"), Some("{\"")], [true, false, true]),
+        ("key", &[None], [true, true, false]),
+        ("pub", &[None], [false, true, false]),
+        (
+            "pub",
+            &[Some(data!("ed25519-next.pub"))],
+            [false, true, false],
+        ),
+    ] {
+        let files = InMemoryKeyFiles::default();
+        let restore = || {
+            [("key", key), ("pub", public), (&jwks, JWKS)]
+                .map(|(name, text)| files.write(name, text))
+        };
+        restore();
+        let jwt = Jwt::load(&settings, files.clone()).unwrap();
+        let tokens = [login(&jwt), provider_token(&json!({}))];
+        let works = |at: usize| user_of(&jwt, &tokens[at]).is_ok();
+        for text in texts.iter().cycle().take(5) {
+            match text {
+                Some(text) => _ = files.write(name, text),
+                None => drop(files.0.lock().unwrap().remove(Path::new(name))),
+            }
+            jwt.poll_key_files();
+        }
+        assert_eq!(
+            [works(0), works(1), jwt.can_sign()],
+            expected,
+            "{name} {texts:?}"
+        );
+        restore();
+        reload(&jwt);
+        assert!(works(0) && works(1) && jwt.can_sign());
+    }
 }
 
 #[test]

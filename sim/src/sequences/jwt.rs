@@ -18,6 +18,9 @@ use tokio::time::sleep;
 /// `docs/auth.md`: "A member uses changed key files within a second."
 const RELOAD_TIME: Duration = Duration::from_millis(1_100);
 
+/// `docs/auth.md`: "Within three, it trusts only the keys of the valid files."
+const DISTRUST_TIME: Duration = Duration::from_secs(3);
+
 /// Time for which files exist that a member must not load, because they may be half-written.
 const REWRITE_TIME: Duration = Duration::from_millis(400);
 
@@ -78,9 +81,9 @@ pub(super) async fn run(
             vec!["secret".to_owned()],
         )?;
     }
-    let (mut reloads, mut warnings, mut is_invalid) = (0, loaded.partly_unused, false);
+    let (mut reloads, mut warnings) = (0, loaded.partly_unused);
     for _ in 0..4 {
-        let expected = [loaded.trusted.len() as u64, reloads, is_invalid.into()];
+        let expected = [loaded.trusted.len() as u64, reloads, 0];
         expect(
             "the number of keys, reloads and errors",
             session.metrics(METRICS).await?,
@@ -91,7 +94,7 @@ pub(super) async fn run(
             log.values(UNUSED_WARNING, "unused").len(),
             warnings,
         )?;
-        let watches = try_tokens(cluster, &session, &loaded, rng).await?;
+        let mut watches = try_tokens(cluster, &session, &loaded, rng).await?;
         let (old, new) = (on_disk.lock().clone(), KeyFiles::random(&options, rng));
         let is_undone = rng.chance(0.25);
         cluster.step(format_args!(
@@ -102,11 +105,28 @@ pub(super) async fn run(
         if is_undone {
             sleep(REWRITE_TIME).await;
             *on_disk.lock() = old;
-        } else if new.contents != old.contents {
-            is_invalid = !new.errors.is_empty();
-            if !is_invalid {
-                (reloads, warnings, loaded) = (reloads + 1, warnings + new.partly_unused, new);
+        } else if !new.errors.is_empty() {
+            sleep(RELOAD_TIME).await;
+            expect(
+                "the metrics",
+                session.metrics(METRICS).await?,
+                [expected[0], reloads, 1],
+            )?;
+            if rng.chance(0.5) {
+                cluster.step("delete the files");
+                on_disk.lock().contents.clear();
+                sleep(DISTRUST_TIME - RELOAD_TIME).await;
+                let mut secret = loaded.clone();
+                secret.trusted.retain(|it| it.key == TestKey::Secret);
+                let expected = [secret.trusted.len() as u64, reloads, 1];
+                expect("the metrics", session.metrics(METRICS).await?, expected)?;
+                check_watches(std::mem::take(&mut watches), &secret).await?;
             }
+            cluster.step("restore the files");
+            *on_disk.lock() = old;
+            (reloads, warnings) = (reloads + 1, warnings + loaded.partly_unused);
+        } else if new.contents != old.contents {
+            (reloads, warnings, loaded) = (reloads + 1, warnings + new.partly_unused, new);
         }
         sleep(RELOAD_TIME).await;
         check_watches(watches, &loaded).await?;

@@ -105,7 +105,7 @@ fn old_jwts_stay_valid_until_the_old_signing_key_is_removed() {
         let reason = "jwt.pub: the file ends in the middle of a PEM block";
         member.log().contains(reason).then_some(())
     });
-    check_tokens(&cluster, &mut tokens);
+    wait_for_metric(member, "gatehouse_jwt_trusted_keys 0");
     install(0, 3, &new, &test_data(&["ed25519-next.pub"]));
     wait_for_metric(member, "gatehouse_jwt_key_files_invalid 0");
     block_on(async {

@@ -33,11 +33,16 @@ const FIRST_KEYS: MemberJwtKeyIds = MemberJwtKeyIds {
     signing: 1,
 };
 
+/// Number of polls, two a second, after which an invalid file is restored. `docs/auth.md`: a member keeps its keys "for two
+/// seconds". The sequence of JWTs checks what happens later.
+const INVALID_READS_MAX: u32 = 4;
+
 /// State of one member's JWT key files.
 struct MemberJwtKeyFiles {
     written: KeyFileContents,
     /// File that currently replaces its valid version in `written`, if any.
     invalid: Option<InvalidKeyFile>,
+    invalid_reads: u32,
     monitor: KeyReloadMonitor,
     /// Reference to the reader of the member's current process. It is dead once the server has exited.
     reader: Weak<()>,
@@ -86,6 +91,7 @@ impl JwtKeyState {
             .or_insert_with(|| MemberJwtKeyFiles {
                 written: KeyFileContents::new(settings, member, FIRST_KEYS, formats),
                 invalid: None,
+                invalid_reads: 0,
                 monitor: KeyReloadMonitor::default(),
                 reader: Weak::new(),
             })
@@ -221,7 +227,7 @@ impl SimulatedJwtKeys {
     }
 
     /// Makes one key file of `member` invalid, until the next call of [`SimulatedJwtKeys::write`] or until the member
-    /// boots. `choice` is a random number that selects the file. Returns the file's name and its defect.
+    /// boots or is about to distrust the file. `choice` is a random number that selects the file. Returns the file's name and its defect.
     pub(crate) fn damage(&self, member: u64, choice: u64) -> Option<String> {
         let state = &mut *self.key_files();
         // A machine that has never booted has no files yet.
@@ -231,7 +237,7 @@ impl SimulatedJwtKeys {
             .damage(choice, &state.config.method, &mut state.formats);
         let description = format!("{} {}", invalid.name, invalid.problem);
         files.monitor.write_invalid(description.clone());
-        files.invalid = Some(invalid);
+        (files.invalid, files.invalid_reads) = (Some(invalid), 0);
         Some(description)
     }
 
@@ -352,6 +358,13 @@ impl KeyFileReader for MemberJwtKeyFileReader {
         let name = path.to_str().unwrap_or_default();
         let mut state = self.keys.key_files();
         let files = state.member(self.member);
+        if files.invalid.as_ref().is_some_and(|it| it.name == name) {
+            files.invalid_reads += 1;
+            if files.invalid_reads > INVALID_READS_MAX {
+                files.invalid = None;
+                files.monitor.write_valid(files.written.trusted_keys);
+            }
+        }
         let bytes = match &files.invalid {
             Some(invalid) if invalid.name == name => invalid.bytes.clone(),
             _ => files
