@@ -1,4 +1,4 @@
-//! Lets the code that owns a client connection abort it from outside the connection's task.
+//! Lets the code that owns a connection abort it from outside the connection's task.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -21,6 +21,10 @@ pub(super) struct AbortableStream<S> {
 pub(super) struct AbortHandle(oneshot::Sender<()>);
 
 impl AbortHandle {
+    pub(super) fn is_stream_dropped(&self) -> bool {
+        self.0.is_closed()
+    }
+
     pub(super) fn abort(self) {
         // The stream may already have been dropped, which leaves nothing to abort.
         let _ = self.0.send(());
@@ -36,6 +40,10 @@ impl<S> AbortableStream<S> {
             aborted: false,
         };
         (abortable, AbortHandle(sender))
+    }
+
+    pub(super) fn get_ref(&self) -> &S {
+        &self.stream
     }
 
     /// Returns an error if the stream was aborted. Called before every read and every write, because h2 may be waiting

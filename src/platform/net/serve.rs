@@ -259,7 +259,7 @@ async fn serve_tls(
 ) -> Result<(), ServerConnectionError> {
     let peer = (!options.is_unix_socket).then_some(log.peer);
     let stream = tls.accept(stream, peer, options.handshake_timeout).await?;
-    let session = stream.get_ref().1;
+    let session = stream.get_ref().get_ref().1;
     let name = common_name(session);
     if let Some(name) = &name {
         options.add_to_http1_requests(name.clone());

@@ -2,6 +2,8 @@
 
 /// Tests of TLS and of client certificate authentication.
 pub(crate) mod certificates;
+/// Tests of open connections whose certificate ends, and of broken files.
+mod open_connections;
 
 /// Tests that each supported kind of certificate is accepted, and rejected when it is invalid.
 mod certificate_kinds;

@@ -322,17 +322,60 @@ fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsEr
 }
 
 /// Reads the CA file `authority`, and the CRL file of `policy`.
-fn read_verifier(
+pub(super) fn read_verifier(
     authority: &Path,
     policy: &CertificatePolicy,
 ) -> Result<CertificateVerifier, TlsError> {
-    let verifier = CertificateVerifier::new(certificates(authority, &read(authority)?)?);
-    let mut verifier = verifier.map_err(|cause| file_error(authority, cause))?;
+    let mut verifier = parse_authorities(authority, &read(authority)?)?;
     if let Some(path) = &policy.crl_file {
-        verifier.crls = read_crls(path)?;
+        verifier.crls = parse_crls(path, &read(path)?)?;
     }
     verifier.policy = policy.clone();
     Ok(verifier)
+}
+
+fn parse_authorities(path: &Path, text: &[u8]) -> Result<CertificateVerifier, TlsError> {
+    CertificateVerifier::new(certificates(path, text)?).map_err(|cause| file_error(path, cause))
+}
+
+/// The CA file and the CRL file of a verifier, with their contents at the last reading.
+pub(super) struct TrustFiles {
+    authority: PathBuf,
+    contents: [Vec<u8>; 2],
+}
+
+impl TrustFiles {
+    pub(super) fn new(authority: PathBuf) -> TrustFiles {
+        let contents = Default::default();
+        TrustFiles {
+            authority,
+            contents,
+        }
+    }
+
+    /// Loads each file that has changed into `verifier`, and returns whether there was one. An invalid file is left out, and
+    /// does not hold back the other.
+    pub(super) fn update(&mut self, verifier: &mut CertificateVerifier) -> bool {
+        let mut has_changed = false;
+        let mut read_changed = |at: usize, path: &Path| {
+            let text = read(path).ok().filter(|text| *text != self.contents[at])?;
+            self.contents[at].clone_from(&text);
+            has_changed = true;
+            Some(text)
+        };
+        if let Some(text) = read_changed(0, &self.authority)
+            && let Ok(trusting) = parse_authorities(&self.authority, &text)
+        {
+            let before = std::mem::replace(verifier, trusting);
+            (verifier.crls, verifier.policy) = (before.crls, before.policy);
+        }
+        if let Some(path) = &verifier.policy.crl_file
+            && let Some(Ok(crls)) = read_changed(1, path).map(|text| parse_crls(path, &text))
+        {
+            verifier.crls = crls;
+        }
+        has_changed
+    }
 }
 
 /// Returns a verifier that trusts the system's CA certificates. As in Go, unreadable files and malformed certificates
@@ -348,11 +391,10 @@ pub(super) fn system_verifier() -> CertificateVerifier {
     CertificateVerifier::new(authorities).expect("every remaining certificate can be parsed")
 }
 
-/// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
-fn read_crls(path: &Path) -> Result<Vec<RevocationList>, TlsError> {
-    let bytes = read(path)?;
+/// Parses the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
+fn parse_crls(path: &Path, bytes: &[u8]) -> Result<Vec<RevocationList>, TlsError> {
     // The PEM parser skips a block whose first line is not exactly its marker, which would ignore revocations.
-    let text = String::from_utf8_lossy(&bytes).replace("-----BEGIN ", "\n-----BEGIN ");
+    let text = String::from_utf8_lossy(bytes).replace("-----BEGIN ", "\n-----BEGIN ");
     let text = text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
     let mut lists: Vec<CertificateRevocationListDer<'_>> = pem_blocks(path, text.as_bytes())?;
     if lists.is_empty() {

@@ -1,9 +1,11 @@
 //! TLS handshakes of clients and servers. As in etcd, the certificate files are read again for every handshake, so that
-//! a renewed certificate needs no restart.
+//! a renewed certificate needs no restart. No handshake succeeds while the CA file or the CRL file is invalid, because it may
+//! hide a revocation.
 
 mod address_check;
 mod cause;
 mod material;
+mod open_connections;
 mod policy;
 mod provider;
 mod rules;
@@ -17,15 +19,19 @@ pub use policy::{CertificatePolicy, ClientAddressCheck};
 pub use rules::TlsVersionsAndCipherSuites;
 pub use verifier::TlsSide;
 
+use super::abortable_stream::AbortableStream;
 use super::log_limit::WarningRateLimiter;
 use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
-use material::{TlsMaterial, anonymous_client, read_identity, system_verifier};
+use material::{
+    TlsMaterial, TrustFiles, anonymous_client, read_identity, read_verifier, system_verifier,
+};
+use open_connections::OpenConnections;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, CommonState, ServerConfig};
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -37,59 +43,83 @@ use x509::Certificate;
 /// contents.
 type ConfigLoader<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
 
-/// A TLS configuration that is reloaded from its files for every new connection. If a reload fails, the last valid
-/// configuration is used.
+/// A TLS configuration that is reloaded from its files for every new connection.
 struct ReloadingTlsConfig<C> {
     loader: ConfigLoader<C>,
-    last_valid: Mutex<Arc<C>>,
+    /// `None` if the other side's certificate is not verified, and in a simulation.
+    open: Option<Arc<OpenConnections>>,
     /// Rate limit for the warnings about connections that use this configuration.
     warnings: WarningRateLimiter,
 }
 
 impl<C> ReloadingTlsConfig<C> {
-    fn load(loader: ConfigLoader<C>) -> Result<Self, TlsError> {
-        let last = Mutex::new(Arc::new(loader()?));
-        Ok(ReloadingTlsConfig {
+    fn load(
+        loader: ConfigLoader<C>,
+        open: Option<Arc<OpenConnections>>,
+    ) -> Result<Arc<Self>, TlsError> {
+        loader()?;
+        let warnings = WarningRateLimiter::default();
+        Ok(Arc::new(ReloadingTlsConfig {
             loader,
-            last_valid: last,
-            warnings: WarningRateLimiter::default(),
-        })
+            open,
+            warnings,
+        }))
     }
 
-    /// Reloads the TLS configuration from its files and returns it. If reloading fails, for example because the files
-    /// are just being replaced, returns the last valid configuration instead.
-    fn current(&self) -> Arc<C> {
-        let loaded = (self.loader)();
-        let mut last = self
-            .last_valid
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        match loaded {
-            Ok(config) => *last = Arc::new(config),
-            Err(error) => {
-                if self
-                    .warnings
-                    .admit(error.to_string(), Instant::now())
-                    .is_some()
-                {
-                    tracing::warn!(%error, "cannot reload the TLS certificates, using the previous ones");
-                }
+    fn current(&self) -> io::Result<Arc<C>> {
+        (self.loader)().map(Arc::new).map_err(|error| {
+            if self.warnings.admit(error.to_string(), Instant::now()).is_some() {
+                tracing::warn!(%error, "cannot reload the CA or CRL file; new connections fail until it is corrected");
             }
-        }
-        Arc::clone(&last)
+            io::Error::other(error)
+        })
     }
 }
 
-/// Returns a function that reads `files` again. The certificate and its key are reloaded on their own, so that an
-/// unfinished renewal does not hold back a revocation.
+/// Returns the certificates that the other side of `connection` has presented.
+fn chain(connection: &CommonState) -> Vec<CertificateDer<'static>> {
+    connection.peer_certificates().unwrap_or_default().to_vec()
+}
+
+/// Returns the set for the connections whose other `side` is verified against the CA file `authority`, if there is one.
+fn open_connections(
+    side: TlsSide,
+    authority: Option<&Path>,
+    policy: &CertificatePolicy,
+) -> Result<Option<Arc<OpenConnections>>, TlsError> {
+    let open = |path: &Path| {
+        let files = Some(TrustFiles::new(path.to_owned()));
+        Ok(OpenConnections::new(
+            side,
+            files,
+            read_verifier(path, policy)?,
+        ))
+    };
+    authority.map(open).transpose()
+}
+
+/// Returns a function that reads `files` again. It keeps the last valid certificate and key, so that an unfinished renewal
+/// neither fails a handshake nor holds back a revocation.
 fn material_loader(
-    files: TlsFiles,
-    policy: CertificatePolicy,
+    files: &TlsFiles,
+    policy: &CertificatePolicy,
 ) -> Result<ConfigLoader<TlsMaterial>, TlsError> {
-    let own = files.clone();
-    let identity = ReloadingTlsConfig::load(Box::new(move || read_identity(&own)))?;
+    let (files, policy) = (files.clone(), policy.clone());
+    let last_valid = Mutex::new(Arc::new(read_identity(&files)?));
+    let warnings = WarningRateLimiter::default();
     Ok(Box::new(move || {
-        TlsMaterial::read(identity.current(), &files, &policy)
+        let identity = read_identity(&files);
+        let mut last = last_valid.lock().unwrap_or_else(PoisonError::into_inner);
+        match identity {
+            Ok(identity) => *last = Arc::new(identity),
+            Err(error) if warnings.admit(error.to_string(), Instant::now()).is_some() => {
+                tracing::warn!(%error, "cannot reload the TLS certificates, using the previous ones");
+            }
+            Err(_) => {}
+        }
+        let identity = Arc::clone(&last);
+        drop(last);
+        TlsMaterial::read(identity, &files, &policy)
     }))
 }
 
@@ -135,9 +165,10 @@ impl ServerTls {
         policy: CertificatePolicy,
     ) -> Result<ServerTls, TlsError> {
         let address_check = policy.address_check;
-        let material = material_loader(files, policy)?;
+        let material = material_loader(&files, &policy)?;
         let loader = Box::new(move || material()?.server());
-        let config = Arc::new(ReloadingTlsConfig::load(loader)?);
+        let open = open_connections(TlsSide::Client, files.authority.as_deref(), &policy)?;
+        let config = ReloadingTlsConfig::load(loader, open)?;
         Ok(ServerTls {
             config,
             address_check,
@@ -153,7 +184,7 @@ impl ServerTls {
     pub fn simulated(texts: TlsPemData) -> Result<ServerTls, TlsError> {
         let loader = Box::new(move || TlsMaterial::parse(texts)?.server());
         Ok(ServerTls {
-            config: Arc::new(ReloadingTlsConfig::load(loader)?),
+            config: ReloadingTlsConfig::load(loader, None)?,
             address_check: ClientAddressCheck::Skip,
             on_warning: None,
         })
@@ -171,11 +202,12 @@ impl ServerTls {
         stream: S,
         peer: Option<SocketAddr>,
         timeout: Duration,
-    ) -> io::Result<server::TlsStream<S>>
+    ) -> io::Result<AbortableStream<server::TlsStream<S>>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let handshake = TlsAcceptor::from(self.config.current()).accept(stream);
+        let name = || peer.map_or_else(|| "local".to_owned(), |peer| peer.to_string());
+        let handshake = TlsAcceptor::from(self.config.current()?).accept(stream);
         let error = match tokio::time::timeout(timeout, handshake).await {
             Ok(Ok(stream)) => {
                 let certificate = stream
@@ -185,7 +217,10 @@ impl ServerTls {
                     .and_then(<[_]>::first);
                 let unlisted = self.unlisted_address(certificate, peer);
                 match check_address(unlisted, timeout).await {
-                    Ok(()) => return Ok(stream),
+                    Ok(()) => {
+                        let (open, chain) = (self.config.open.as_ref(), chain(stream.get_ref().1));
+                        return Ok(OpenConnections::add(open, name(), chain, stream));
+                    }
                     Err(cause) => io::Error::other(cause),
                 }
             }
@@ -196,7 +231,7 @@ impl ServerTls {
         };
         let key = format!("{:?} {error}", peer.map(|peer| peer.ip()));
         if let Some(suppressed) = self.config.warnings.admit(key, Instant::now()) {
-            let peer = peer.map_or_else(|| "local".to_owned(), |peer| peer.to_string());
+            let peer = name();
             tracing::warn!(%peer, %error, suppressed, "rejected connection");
             if let Some(hook) = &self.on_warning {
                 hook(&peer, &error, suppressed);
@@ -274,9 +309,10 @@ impl ClientTls {
         files: TlsFiles,
         policy: CertificatePolicy,
     ) -> Result<ClientTls, TlsError> {
-        let material = material_loader(files, policy)?;
+        let material = material_loader(&files, &policy)?;
         let loader = Box::new(move || material()?.client(true));
-        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        let open = open_connections(TlsSide::Server, files.authority.as_deref(), &policy)?;
+        ReloadingTlsConfig::load(loader, open).map(ClientTls)
     }
 
     /// Loads the configuration from `files`, but verifies servers against the system's CA certificates, which are read
@@ -286,10 +322,11 @@ impl ClientTls {
     /// Returns a [`TlsError`] that names the unusable file.
     #[doc(hidden)]
     pub fn with_system_authorities(files: TlsFiles) -> Result<ClientTls, TlsError> {
-        let material = material_loader(files, CertificatePolicy::default())?;
+        let material = material_loader(&files, &CertificatePolicy::default())?;
         let verifier = system_verifier();
+        let open = OpenConnections::new(TlsSide::Server, None, verifier.clone());
         let loader = Box::new(move || material()?.trusting(verifier.clone()).client(true));
-        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader, Some(open)).map(ClientTls)
     }
 
     /// Loads a configuration without a client certificate. Servers are verified against the CA file `authority`.
@@ -297,8 +334,9 @@ impl ClientTls {
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn without_client_cert(authority: PathBuf) -> Result<ClientTls, TlsError> {
+        let open = open_connections(TlsSide::Server, Some(&authority), &crl_policy(None))?;
         let loader = Box::new(move || anonymous_client(&authority));
-        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader, open).map(ClientTls)
     }
 
     /// Loads a configuration that does not verify server certificates. The connection is encrypted, but the server is
@@ -307,9 +345,9 @@ impl ClientTls {
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn insecure_skip_verify(files: TlsFiles) -> Result<ClientTls, TlsError> {
-        let material = material_loader(files, CertificatePolicy::default())?;
+        let material = material_loader(&files, &CertificatePolicy::default())?;
         let loader = Box::new(move || material()?.client(false));
-        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader, None).map(ClientTls)
     }
 
     /// Builds a client-side TLS configuration from PEM data that is held in memory. Simulated clients use it, and so do
@@ -320,7 +358,7 @@ impl ClientTls {
     #[cfg(simulated)]
     pub fn simulated(texts: TlsPemData) -> Result<ClientTls, TlsError> {
         let loader = Box::new(move || TlsMaterial::parse(texts)?.client(true));
-        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader, None).map(ClientTls)
     }
 
     /// Performs the client side of a TLS handshake, and logs a warning if it fails. `address` is `host:port`, and the
@@ -329,15 +367,15 @@ impl ClientTls {
         &self,
         address: &str,
         stream: S,
-    ) -> io::Result<client::TlsStream<S>>
+    ) -> io::Result<AbortableStream<client::TlsStream<S>>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
-        let connector = TlsConnector::from(self.0.current());
-        connector.connect(name, stream).await.map_err(|error| {
+        let connector = TlsConnector::from(self.0.current()?);
+        let stream = connector.connect(name, stream).await.map_err(|error| {
             let Some(cause) = explain_io(&error) else {
                 return error;
             };
@@ -346,7 +384,14 @@ impl ClientTls {
                 tracing::warn!(peer = %address, error = %cause, suppressed, "TLS handshake failed");
             }
             io::Error::new(error.kind(), cause)
-        })
+        })?;
+        let (open, chain) = (self.0.open.as_ref(), chain(stream.get_ref().1));
+        Ok(OpenConnections::add(
+            open,
+            address.to_owned(),
+            chain,
+            stream,
+        ))
     }
 }
 

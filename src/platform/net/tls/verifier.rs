@@ -70,6 +70,18 @@ impl CertificateVerifier {
         self.check_allowed_names(&leaf)
     }
 
+    /// Returns the first Unix time after `now` at which a certificate of `chain` or a trusted one expires.
+    pub(super) fn next_expiry(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> u64 {
+        let parsed = chain.iter().filter_map(|it| parse(it).ok());
+        let trusted = self.authorities.iter().filter_map(|it| parse(it).ok());
+        let ends = parsed
+            .map(|it| it.validity.1)
+            .chain(trusted.map(|it| it.validity.1));
+        ends.filter(|end| *end > now.as_secs())
+            .min()
+            .unwrap_or(u64::MAX)
+    }
+
     /// Returns a message for each trusted certificate that cannot sign certificates for all of `roles`.
     pub(super) fn unusable_authorities(&self, roles: &[TlsSide], now: UnixTime) -> Vec<String> {
         let trusted = parse_all(&self.authorities).unwrap_or_default();

@@ -20,7 +20,7 @@ pub(crate) struct Certificate<'a> {
     pub(super) serial: &'a [u8],
     pub(super) issuer: &'a [u8],
     /// First and last second of the validity, counted from the Unix epoch.
-    pub(super) validity: (u64, u64),
+    pub(in crate::platform::net::tls) validity: (u64, u64),
     pub(crate) subject: &'a [u8],
     /// The subject's common name (CN), or the last one if it has several. It is empty if there is none.
     pub(crate) common_name: String,
