@@ -261,8 +261,8 @@ pub struct OptionalMemberConfig {
     /// Whether the membership changes that this member receives are made even if they may cost the cluster its quorum
     /// (`--strict-reconfig-check=false`).
     pub skips_reconfig_check: bool,
-    /// Whether leases keep their remaining time when this member becomes the leader or restarts. Otherwise they get
-    /// their full TTL again. All members should use the same value.
+    /// Whether a new leader extends a lease only to one election timeout. Otherwise each lease gets at least a minute or its
+    /// TTL, whichever is less. All members should use the same value.
     pub lease_checkpoints: bool,
     /// Limit on how far the state that decides any call may be out of date when the call begins (`--max-staleness`), or
     /// [`STALENESS_OFF`]. With `None`, [`STALENESS_DEFAULT`] applies.

@@ -212,8 +212,8 @@ pub(crate) struct Args {
           value_parser = progress_interval)]
     watch_progress_notify_interval: Duration,
 
-    /// Let leases keep their remaining time when the leader changes or members restart, instead of giving them their
-    /// full TTL again.
+    /// When the leader changes, extend a lease only to one election timeout, instead of to a minute or its TTL, whichever
+    /// is less.
     #[arg(long, env = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT", value_name = "BOOL", num_args = 0..=1,
           require_equals = true, default_value_t = false, default_missing_value = "true",
           action = clap::ArgAction::Set)]

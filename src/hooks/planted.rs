@@ -345,7 +345,7 @@ bugs! {
     HeartbeatsBehindAppends = "slow-peers/b" [P22],
     /// A compaction removes all old key versions at once while its log entry is applied, which blocks the event loop.
     CompactionInOneStep = "compaction-in-one-step" [P23],
-    /// A new leader keeps the lease deadlines that it had as a follower, instead of giving every lease its full TTL.
+    /// A new leader keeps the lease deadlines that it had as a follower, instead of giving every lease its grace.
     NewLeaderKeepsLeaseDeadlines = "new-leader-keeps-lease-deadlines" [P17],
     /// Defragmentation makes the applied index durable, but not the newest writes that this index covers. After a
     /// crash, the member therefore has a lower revision than before (etcd #14685).

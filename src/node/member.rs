@@ -58,8 +58,8 @@ pub struct StartOptions {
     /// Whether the peers have confirmed that this member has never run before. A member with that confirmation may
     /// create its store if the store is missing.
     pub is_unknown: bool,
-    /// Whether lease checkpoints are enabled (`--experimental-enable-lease-checkpoint`). If they are, leases keep their
-    /// remaining TTL when the leader changes. Otherwise they get their full TTL again.
+    /// Whether a new leader gives leases only one election timeout, instead of up to a minute
+    /// (`--experimental-enable-lease-checkpoint`).
     pub lease_checkpoints: bool,
     /// Whether `--force-new-cluster` is set, which makes this member the only member of a new cluster.
     pub force_new_cluster: bool,

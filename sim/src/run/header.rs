@@ -39,6 +39,8 @@ pub(super) fn header(
     header.tokens = plan.token_rules();
     header.signed = plan.signed_rules();
     header.leader_restarts_leases = true;
+    // `docs/running.md`: a new leader gives a lease "at least a minute or its full TTL".
+    header.lease_restart_max_s = etcd.is_none().then_some(60);
     header.resumes_after_login = etcd.is_none();
     header.checks_backups_per_entry = etcd.is_none();
     header.ends_every_stream = etcd.is_none();

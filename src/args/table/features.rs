@@ -20,7 +20,7 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     ignored("compact-hash-check-time", SINCE_6, Duration, &["1m"], HASH_CHECK_REASON),
     renamed("experimental-compact-hash-check-time", SINCE_5, "compact-hash-check-time"),
     supported("experimental-enable-lease-checkpoint", ALL, Bool),
-    ignored("experimental-enable-lease-checkpoint-persist", ALL, Bool, &["true"], "lease checkpoints are always stored if they are enabled"),
+    ignored("experimental-enable-lease-checkpoint-persist", ALL, Bool, &["true"], "lease checkpoints are always stored"),
     supported("experimental-stop-grpc-service-on-defrag", SINCE_5, Bool),
     ignored("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Bool, &["true", "false"], "each transaction always reads from one consistent snapshot of the store"),
     ignored("downgrade-check-time", SINCE_6, Duration, &["5s"], "downgrades are not supported; upgrade with --emulated-version to keep a rollback possible"),

@@ -5,12 +5,17 @@ use crate::state::LeaseRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// Time that a lease has at least after an election, unless its TTL is shorter.
+const ELECTION_GRACE: Duration = Duration::from_secs(60);
+
 #[derive(Debug, Default)]
 pub(in crate::node) struct LeaseDeadlines {
     leases: BTreeMap<i64, TrackedLease>,
     /// Deadline and id of each lease, ordered by deadline.
     order: BTreeSet<(Duration, i64)>,
     postponed_until: Duration,
+    /// The last time at which the grace of an election certainly began.
+    grace_began: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -105,13 +110,17 @@ impl LeaseDeadlines {
         }
     }
 
-    /// Gives every lease its full TTL again, counted from `now`. `set_late_at` is the applied index if the leader may
+    /// Gives every lease at least its grace, counted from `now`. `set_late_at` is the applied index if the leader may
     /// have done so long ago.
-    pub(in crate::node) fn restart(&mut self, now: Duration, set_late_at: Option<u64>) {
+    pub(in crate::node) fn extend(&mut self, now: Duration, set_late_at: Option<u64>) {
+        if set_late_at.is_none() {
+            self.grace_began = Some(now);
+        }
         for lease in self.leases.values_mut() {
-            let ttl = u64::try_from(lease.record.ttl).unwrap_or(0);
-            lease.deadline = now + Duration::from_secs(ttl);
-            lease.set_late_at = set_late_at;
+            let earliest = now + election_grace(&lease.record);
+            if lease.deadline <= earliest {
+                (lease.deadline, lease.set_late_at) = (earliest, set_late_at);
+            }
         }
         let leases = self.leases.iter();
         self.order = leases.map(|(id, lease)| (lease.deadline, *id)).collect();
@@ -181,9 +190,13 @@ impl LeaseDeadlines {
         self.order.range(..=(moment, i64::MAX))
     }
 
-    /// Shortens the deadline of `lease` to `latest`, but not to before the end of a postponement.
+    /// Shortens the deadline of `lease` to `latest`, but not to before the end of a postponement or a grace.
     fn shorten(&mut self, id: i64, mut lease: TrackedLease, latest: Duration) {
-        lease.deadline = lease.deadline.min(latest.max(self.postponed_until));
+        let grace_end = self
+            .grace_began
+            .map(|at| at + election_grace(&lease.record));
+        let earliest = self.postponed_until.max(grace_end.unwrap_or_default());
+        lease.deadline = lease.deadline.min(latest.max(earliest));
         self.set(id, lease);
     }
 
@@ -198,6 +211,10 @@ impl LeaseDeadlines {
             "every lease must have one deadline"
         );
     }
+}
+
+fn election_grace(record: &LeaseRecord) -> Duration {
+    ELECTION_GRACE.min(Duration::from_secs(u64::try_from(record.ttl).unwrap_or(0)))
 }
 
 /// Returns the remaining time of a lease according to the log. This is the time recorded by the lease's last
@@ -296,14 +313,17 @@ mod tests {
     }
 
     #[test]
-    fn resetting_lease_deadlines_restores_the_full_ttl_even_after_a_checkpoint() {
+    fn election_leaves_a_lease_at_least_a_minute_or_its_ttl() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(100, 60, 1), None);
-        deadlines.applied(seconds(0), 8, record(10, 0, 2), None);
-        deadlines.restart(seconds(50), None);
-        assert_eq!(due(&deadlines, 59), []);
-        assert_eq!(due(&deadlines, 149), [(8, 2)]);
-        assert_eq!(due(&deadlines, 150), [(8, 2), (7, 1)]);
+        for (id, ttl) in [(7, 10), (8, 100), (9, 200)] {
+            deadlines.applied(seconds(0), id, record(ttl, 0, 1), Some(1));
+        }
+        let left = |it: &LeaseDeadlines| [7, 8, 9].map(|id| it.remaining_time(seconds(50), id));
+        deadlines.extend(seconds(50), None);
+        assert_eq!(left(&deadlines), [10, 60, 150].map(|it| Some(seconds(it))));
+        // A peer may not have heard of the election yet.
+        deadlines.adopt(9, 1, seconds(70));
+        assert_eq!(left(&deadlines), [10, 60, 60].map(|it| Some(seconds(it))));
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Lease expiry. The leader proposes the expiry of each lease that is not renewed in time. When that log entry is
 //! applied, the state machine ignores it if the lease has been renewed in the meantime.
 //!
-//! A new leader gives every lease its full TTL again, because clients could not renew their leases while there was no
-//! leader. If lease checkpoints are enabled, a new leader continues the countdown instead. The leader then also records
-//! the remaining time of long leases in the log, so that a restart does not reset them to their full TTL.
+//! A new leader continues the countdown, or frequent elections would keep a lease alive for ever. Clients could not renew
+//! their leases while there was no leader, so it gives each at least a minute or its full TTL, whichever is less. The leader
+//! records the remaining time of long leases in the log, so that a restart does not reset them either.
 
 pub(in crate::node) mod deadlines;
 mod grace;
@@ -86,9 +86,8 @@ pub(in crate::node) struct LeaseExpirer {
     /// The raft election timeout. It serves as an estimate of the time that a client needs to find a new leader before
     /// the client can renew its lease.
     election_timeout: Duration,
-    /// Whether lease checkpoints are enabled. If they are, the remaining TTL of leases is recorded in the log, and a
-    /// new leader does not reset leases to their full TTL.
-    uses_checkpoints: bool,
+    /// Whether a new leader gives leases only one election timeout (`--experimental-enable-lease-checkpoint`).
+    skips_grace: bool,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
     /// The proposals to expire a lease that have not been applied yet, by lease id.
@@ -107,7 +106,7 @@ pub(in crate::node) struct LeaseExpirer {
 impl LeaseExpirer {
     pub(in crate::node) fn new(
         config: &Config,
-        uses_checkpoints: bool,
+        skips_grace: bool,
         log_end_at_start: u64,
         clock: &Arc<SharedLeaseDeadlines>,
         request_ids: &Arc<RequestIdGenerator>,
@@ -116,7 +115,7 @@ impl LeaseExpirer {
             clock: Arc::clone(clock),
             proposer: InternalProposer::new(config, request_ids),
             election_timeout: config.election,
-            uses_checkpoints,
+            skips_grace,
             leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint_index: 0,
@@ -142,24 +141,20 @@ impl LeaseExpirer {
         self.expiries.clear();
         (self.checkpoint_index, self.v2_expiry) = (0, None);
         if term.is_some() {
-            self.restart_leases(None);
-            if !self.uses_checkpoints {
-                // Every lease starts afresh, even if its renewal is still unapplied.
-                self.late_index = 0;
-            }
+            self.extend_leases(None);
             let earliest = self.clock.clock.mono() + self.election_timeout;
             self.clock.deadlines().postpone_until(earliest);
         }
     }
 
-    /// Gives every lease its full TTL again if this member is a follower and lease checkpoints are disabled. Call this
+    /// Gives every lease the grace of a new leader, if this member is a follower. Call this
     /// when the entries at `indexes`, which the member has applied, include the first one of a new raft term.
     ///
-    /// The new leader resets its lease deadlines in the same way. A follower must match it, because a follower that
+    /// The new leader extends its lease deadlines in the same way. A follower must match it, because a follower that
     /// does not lag answers LeaseTimeToLive from its own deadlines.
     pub(in crate::node) fn term_began(&mut self, indexes: RangeInclusive<u64>) {
         if self.leader_term.is_none() {
-            self.restart_leases((*indexes.start() <= self.late_index).then_some(*indexes.end()));
+            self.extend_leases((*indexes.start() <= self.late_index).then_some(*indexes.end()));
         }
     }
 
@@ -178,16 +173,16 @@ impl LeaseExpirer {
             "only a leader expires leases and keys"
         );
         assert!(
-            self.checkpoint_index == 0 || self.uses_checkpoints && self.leader_term.is_some(),
-            "only a leader with checkpoints writes any"
+            self.checkpoint_index == 0 || self.leader_term.is_some(),
+            "only a leader writes checkpoints"
         );
     }
 
-    fn restart_leases(&self, set_late_at: Option<u64>) {
-        if !self.uses_checkpoints && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
+    fn extend_leases(&self, set_late_at: Option<u64>) {
+        if !self.skips_grace && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
             self.clock
                 .deadlines()
-                .restart(self.clock.clock.mono(), set_late_at);
+                .extend(self.clock.clock.mono(), set_late_at);
         }
     }
 
@@ -206,7 +201,7 @@ impl LeaseExpirer {
         for (id, record) in changes {
             let is_late = record.is_some_and(|record| record.renewed_index <= self.late_index);
             deadlines.applied(now, id, record, is_late.then_some(index));
-            if self.uses_checkpoints && !planted(Bug::LeaseCheckpointB) {
+            if !planted(Bug::LeaseCheckpointB) {
                 deadlines.follow_checkpoint(now, id, self.late_index);
             }
         }
@@ -318,10 +313,7 @@ impl LeaseExpirer {
     /// It therefore bypasses the queue of proposals, and omits the leases that an unapplied entry grants or renews.
     pub(in crate::node) fn append_checkpoint(&mut self, raft: &mut RawNode<RaftLogStore>) {
         let log = &raft.raft.raft_log;
-        if !self.uses_checkpoints
-            || self.leader_term.is_none()
-            || log.applied < self.checkpoint_index
-        {
+        if self.leader_term.is_none() || log.applied < self.checkpoint_index {
             return;
         }
         let deadlines = self.clock.deadlines();

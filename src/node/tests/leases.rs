@@ -151,3 +151,27 @@ fn restarted_member_corrects_the_remaining_times_of_a_burst_of_leases() {
         assert!(longest < 21 * SECOND, "{longest:?}");
     });
 }
+
+#[test]
+fn long_lease_expires_although_the_leader_keeps_changing() {
+    for restarts_all in [false, true] {
+        simulate(8, 0.0, move || async move {
+            let cluster = NodeTestCluster::start(3, 8);
+            grant(&cluster.node(cluster.leader().await).await, LEASE, 400).await;
+            for (wait, expected) in [(FIRST_CHECKPOINT, 85..=100), (50 * SECOND, 55..=60)] {
+                sleep(wait).await;
+                let leader = cluster.leader().await;
+                let ids = cluster.ids().filter(|id| restarts_all || *id == leader);
+                ids.clone().for_each(|id| cluster.crash(id));
+                ids.for_each(|id| cluster.restart(id));
+                sleep(3 * SECOND).await;
+                let node = cluster.node(cluster.leader().await).await;
+                let left = node.lease_time_left(LEASE).unwrap().as_secs();
+                let is_reset = restarts_all && (85..=100).contains(&left);
+                assert!(expected.contains(&left) || is_reset, "{left}");
+            }
+            sleep(101 * SECOND).await;
+            assert_eq!(cluster.node(1).await.lease_time_left(LEASE), None);
+        });
+    }
+}

@@ -172,19 +172,22 @@ fn watch_from_compacted_revision_is_cancelled() {
         .assert_next_output("PUT\nfoo\n3\nPUT\nfoo\n4\n");
 }
 
-/// Grants a lease with a TTL of 100 s, waits about 5 s, and transfers the leadership to the other member. Returns the
+/// Grants a lease with the TTL `granted`, waits about 5 s, and transfers the leadership to the other member. Returns the
 /// lease's remaining TTL in seconds, as each of the two members reports it.
-async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster) -> Vec<i64> {
+async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster, granted: i64) -> Vec<i64> {
     let members = cluster.members.iter();
     let clients = members.map(|member| GrpcTestClient::anonymous(&member.address()));
     let clients: Vec<GrpcTestClient> = clients.collect();
-    let grant = pb::LeaseGrantRequest { id: 7, ttl: 100 };
+    let grant = pb::LeaseGrantRequest {
+        id: 7,
+        ttl: granted,
+    };
     clients[0].lease_grant(grant).await.unwrap();
     let ttl = async |client: &GrpcTestClient| {
         let request = pb::LeaseTimeToLiveRequest { id: 7, keys: false };
         client.lease_time_to_live(request).await.unwrap().ttl
     };
-    while ttl(&clients[0]).await.max(ttl(&clients[1]).await) >= 95 {
+    while ttl(&clients[0]).await.max(ttl(&clients[1]).await) >= granted - 5 {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let status = async |at: usize| clients[at].status(pb::StatusRequest {}).await.unwrap();
@@ -199,15 +202,17 @@ async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster) -> Vec<i64> 
 }
 
 #[test]
-fn leader_change_resets_lease_ttls_unless_lease_checkpoints_are_enabled() {
-    let plain = GatehouseCluster::start(2, &[]);
+fn leader_change_extends_only_short_leases_and_none_with_the_flag_for_checkpoints() {
+    let [short, long] = [(); 2].map(|()| GatehouseCluster::start(2, &[]));
     let checkpoints = GatehouseCluster::start(2, &["--feature-gates=LeaseCheckpoint=true"]);
-    let (restarted, kept) = block_on(async {
+    let (short, long, kept) = block_on(async {
         tokio::join!(
-            lease_ttls_after_leader_change(&plain),
-            lease_ttls_after_leader_change(&checkpoints)
+            lease_ttls_after_leader_change(&short, 50),
+            lease_ttls_after_leader_change(&long, 100),
+            lease_ttls_after_leader_change(&checkpoints, 50)
         )
     });
-    assert!(restarted.iter().all(|ttl| *ttl >= 95), "{restarted:?}");
-    assert!(kept.iter().all(|ttl| *ttl < 95), "{kept:?}");
+    assert!(short.iter().all(|ttl| *ttl >= 45), "{short:?}");
+    assert!(long.iter().all(|ttl| *ttl < 95), "{long:?}");
+    assert!(kept.iter().all(|ttl| *ttl < 45), "{kept:?}");
 }

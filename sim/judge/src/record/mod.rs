@@ -134,6 +134,9 @@ pub struct Header {
     /// for a cluster with lease checkpoints, and in histories of releases before 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_restarts_leases: bool,
+    /// Limit on the time that `leader_restarts_leases` gives a lease, in seconds. etcd and releases up to 0.8 have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_restart_max_s: Option<u64>,
     /// Whether a watch whose token becomes invalid must fail with its stream, so that its client resumes it. Releases up
     /// to 0.7 cancelled it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep};
 const LEASE: i64 = 7;
 const LEASE_TTL: i64 = 100_000;
 
-/// `docs/running.md`: with lease checkpoints, "A restart extends a lease by at most five minutes".
+/// `docs/running.md`: "A restart extends a lease by at most five minutes".
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 
 struct RestartSequence<'a> {
@@ -210,9 +210,7 @@ impl RestartSequence<'_> {
             read_due(&mut watch).await.1.unwrap_or(Ok(())),
             &["server stopped"],
         )?;
-        let keeps_age = !was_leader || self.member(at).extras.lease_checkpoints;
-        let expected = if keeps_age { age } else { Duration::ZERO };
-        if new_age.abs_diff(expected) > self.election / 4 {
+        if new_age.abs_diff(age) > self.election / 4 {
             return Err(format!(
                 "the lease was {} s old, and is now {} s old",
                 age.as_secs(),
@@ -266,10 +264,9 @@ impl RestartSequence<'_> {
         }
         expect_errors(session.idle_watch(true).await, &["no leader"])?;
         self.start([at + 1, at + 2]).await?;
-        let checkpoints = self.member(at).extras.lease_checkpoints;
         for at in 0..3 {
             let new_age = Self::lease_age(&self.log_in(at).await?).await?;
-            if checkpoints && new_age + CHECKPOINT_INTERVAL + self.election < age
+            if new_age + CHECKPOINT_INTERVAL + self.election < age
                 || new_age > self.lease_started.elapsed() + self.election
             {
                 return Err(format!(

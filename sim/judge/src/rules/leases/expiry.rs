@@ -1,7 +1,8 @@
 //! Checks when leases expire.
 //!
 //! A lease must not expire before its TTL has passed on the leader's clock. The TTL counts from the lease's last
-//! renewal. If the history's header sets `leader_restarts_leases`, the TTL also starts again when a leader is elected.
+//! renewal. If the history's header sets `leader_restarts_leases`, the TTL also starts again when a leader is elected,
+//! but counts at most `lease_restart_max_s`.
 //! In a stable cluster, a lease must not outlive its TTL either (P17). A lease must not expire if a renewal was sent in
 //! time to a stable cluster (P21).
 
@@ -49,13 +50,20 @@ pub(super) fn check(
         check_pending_renewals(evidence, lease, expiry, findings);
         // Only the leader of the entry's term can have proposed the expiry.
         let election = evidence.elections.get(&expiry.applied.term);
-        let (since_us, start) =
-            match election.filter(|_| evidence.history.header.leader_restarts_leases) {
-                Some((_, elected)) if elected.at_us > renewed_us => {
-                    (elected.at_us, "the election of the leader")
-                }
-                _ => (renewed_us, "its last renewal"),
-            };
+        let header = &evidence.history.header;
+        let restart = election
+            .filter(|_| header.leader_restarts_leases)
+            .map(|(_, elected)| {
+                let max_s = header.lease_restart_max_s.unwrap_or(u64::MAX);
+                let own_us = own_us.min(u128::from(max_s) * u128::from(SECOND_US));
+                let least_us = drift_bounds(own_us, evidence.token_rules()).0;
+                (elected.at_us, least_us, "the election of the leader")
+            });
+        let renewal = (renewed_us, least_us, "its last renewal");
+        // The start that gives the later end decides.
+        let (since_us, least_us, start) = restart
+            .filter(|it| it.0.saturating_add(it.1) > renewed_us.saturating_add(least_us))
+            .unwrap_or(renewal);
         let (index, lived_us) = (expiry.applied.index, end_us.saturating_sub(since_us));
         if lived_us < least_us.saturating_sub(ROUNDING_US) {
             problem = Some(format!(

@@ -201,7 +201,12 @@ fn leader_change_must_reset_leases_to_the_full_ttl_if_so_configured() {
     assert_passes(&expired_after(TTL_MS, true));
     assert_passes(&expired_after(TTL_MS - 100, false));
     let (grant, words) = (AUTH_ENABLE_CALL + 2, ["after the election"]);
-    assert_violates(&expired_after(TTL_MS - 100, true), "P17", &[grant], &words);
+    let mut early = expired_after(TTL_MS - 100, true);
+    assert_violates(&early, "P17", &[grant], &words);
+    early.header.lease_restart_max_s = Some(TTL_MS / 1_000);
+    assert_violates(&early, "P17", &[grant], &words);
+    early.header.lease_restart_max_s = Some(TTL_MS / 1_000 - 1);
+    assert_passes(&early);
 }
 
 #[test]

@@ -317,6 +317,7 @@ fn saved_history_loads_unchanged() {
         }),
         retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
+        lease_restart_max_s: Some(60),
         resumes_after_login: true,
         checks_backups_per_entry: true,
         ends_every_stream: true,
