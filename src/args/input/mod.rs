@@ -1,6 +1,7 @@
 //! Merges flag values from the command line, environment variables and the configuration file, and parses them once.
 
 mod arguments;
+mod certificate_flags;
 mod command_line;
 mod environment;
 mod feature_gates;
@@ -55,12 +56,15 @@ pub(crate) fn read(
         let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
         let ignored = from_environment.iter().chain(&from_command_line);
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
+        certificate_flags::check_ignored(ignored.clone(), &given)?;
         warnings.extend(format_warning(
             "ignoring flags and variables because a configuration file is given",
             ignored.map(UserSuppliedFlagValue::label),
         ));
         MergedFlagValues::new([given])?
     } else {
+        let given = [&from_environment[..], &from_command_line];
+        certificate_flags::check_unknown(&unknown_variables, given)?;
         warnings.extend(format_warning(
             "ignoring unknown variables",
             unknown_variables,

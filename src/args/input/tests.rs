@@ -164,6 +164,30 @@ fn usage_error_says_what_is_wrong_and_where() {
 }
 
 #[test]
+fn misspelt_variable_that_requires_certificates_is_an_error() {
+    let misspelt = [("ETCD_CLIENT_CERT_AUHT", "true")];
+    let expected = "unknown variable ETCD_CLIENT_CERT_AUHT looks like a security setting: did you mean ETCD_CLIENT_CERT_AUTH?";
+    assert_rejected("", &misspelt, expected);
+    assert!(read_all("--client-cert-auth", &misspelt).is_ok());
+    assert!(read_all("", &[("ETCD_PEER_CRT_FILE", "a")]).is_ok());
+}
+
+#[test]
+fn configuration_file_must_repeat_a_flag_that_requires_certificates() {
+    let error = |flag: &str, in_file: &str| {
+        let words = ["--config-file=a", flag].map(OsString::from);
+        let file = |_: &Path| Ok(command_line::parse_flags([OsString::from(in_file)]).unwrap());
+        read(words, [], file).err().map(|it| it.to_string())
+    };
+    for flag in ["--client-cert-auth", "--peer-crl-file=a"] {
+        let text = error(flag, "--name=m").unwrap();
+        assert!(text.contains("would be ignored"), "{text}");
+        assert_eq!(error(flag, flag), None);
+    }
+    assert_eq!(error("--client-cert-auth=false", "--name=m"), None);
+}
+
+#[test]
 fn flag_conflict_error_says_where_the_flag_was_set() {
     let read = read_all("", &[("ETCD_ELECTION_TIMEOUT", "100")]).unwrap();
     let error = read
