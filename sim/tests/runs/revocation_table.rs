@@ -1,8 +1,8 @@
 //! Compares the table "When a revocation takes effect" of `docs/auth.md` with what the callers of the matrix get.
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::Diagnosis;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::{Diagnosis, calls};
 use gatehouse_sim::matrix::{Cell, Credential, Phase, Staleness, State};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{CellAnswer, RunOptions, run};
@@ -16,7 +16,7 @@ const ROWS: [Row; 14] = [
     ("lease, lock, election", |_| false, &[]),
     ("a serializable read, a new watch", |it| is_new(it) && reads_keys(it) && is_stale(it, &[State::Lagging]), &[
         "serializable-get--role-revoked--lagging--after--simple", "serializable-txn--role-revoked--lagging--after--jwt",
-        "serializable-range-stream--role-revoked--lagging--after--simple", "watch--role-revoked--lagging--after--simple",
+        "serializable-range-stream--role-revoked--lagging--after--simple",
     ]),
     ("Status, a serializable MemberList", |it| is_new(it) && is_diagnosis(it) && is_stale(it, &BEHIND), &[
         "serializable-member-list--user-deleted--cut-off--after--simple", "status--user-deleted--cut-off--after--simple",
@@ -164,6 +164,22 @@ fn member_that_is_cut_off_serves_keys_to_a_revoked_caller_only_without_a_bound()
 }
 
 #[test]
+fn member_that_stays_cut_off_sends_further_chunks_only_without_a_bound() {
+    for call in ["range-stream", "snapshot"] {
+        let outcomes = ["default", "unbounded"].map(|staleness| {
+            let name = format!("{call}--user-deleted--cut-off--open--simple--grpc--{staleness}");
+            let mut plan = Cell::named(&name).unwrap().plan();
+            // The last fault would heal the partition.
+            plan.faults.pop();
+            plan.clients[1].steps.last_mut().unwrap().when.timeout_ms = Some(20_000);
+            outcome(plan, None)
+        });
+        let expected = [CellAnswer::Unavailable, CellAnswer::Allowed].map(|it| (it, None));
+        assert_eq!(outcomes, expected, "{call}");
+    }
+}
+
+#[test]
 fn checker_reports_a_member_that_ignores_the_default_bound() {
     for name in [
         "serializable-get--user-deleted",
@@ -212,17 +228,27 @@ fn plan_with_role(name: &str, role: &str) -> (Plan, usize) {
         }
     }
     let mut steps = plan.clients[0].steps.iter();
-    let change = steps.position(|it| it.label.as_deref() == Some("change"));
+    let change = steps.position(|it| it.when.label.as_deref() == Some("change"));
     (plan, change.unwrap())
 }
 
-fn outcome(plan: Plan, bug: Option<&str>) -> (Option<CellAnswer>, Option<String>) {
+/// Runs the edited plan of a cell, and returns the answer to alice's last call and the violated property.
+fn outcome(plan: Plan, bug: Option<&str>) -> (CellAnswer, Option<String>) {
     let options = RunOptions {
         bug: bug.map(|it| Bug::named(it)[0]),
         ..RunOptions::default()
     };
     let run = run(&plan.into(), 1, &options);
-    (run.notes.cell_answer, run.verdict.property)
+    let call = (calls::read(&run.history).into_values()).rfind(|it| it.client == "alice");
+    let answer = match call.unwrap().outcome.unwrap() {
+        Outcome::Ok(_) => CellAnswer::Allowed,
+        Outcome::Refused { code, .. } if code != "Unavailable" => CellAnswer::Denied,
+        Outcome::Refused { code, .. } | Outcome::Unknown { code, .. } => {
+            assert_eq!(code, "Unavailable");
+            CellAnswer::Unavailable
+        }
+    };
+    (answer, run.verdict.property)
 }
 
 #[test]
@@ -251,11 +277,7 @@ fn revocation_ends_an_open_call_even_if_it_is_undone() {
         let (mut plan, change) = plan_with_role(&name, role);
         let grant = toml::from_str(&format!("do='grant-role'\nuser='alice'\nrole='{role}'"));
         plan.clients[0].steps.insert(change + 1, grant.unwrap());
-        assert_eq!(
-            outcome(plan.clone(), None),
-            (Some(expected), None),
-            "{name}"
-        );
+        assert_eq!(outcome(plan.clone(), None), (expected, None), "{name}");
         if bug.is_some() {
             assert_eq!(outcome(plan, bug).1.as_deref(), Some("P13"), "{name}");
         }
@@ -274,7 +296,7 @@ fn backup_of_an_administrator_ends_with_its_credential() {
         // The checker gives a member over a second to notice an expiry.
         let wait = toml::from_str("do='auth-status'\nanonymous=true\nafter_ms=1000");
         plan.clients[0].steps.insert(change + 1, wait.unwrap());
-        let denied = (Some(CellAnswer::Denied), None);
+        let denied = (CellAnswer::Denied, None);
         assert_eq!(outcome(plan.clone(), None), denied, "{name}");
         let found = outcome(plan, Some(bug)).1;
         assert!(matches!(found.as_deref(), Some("P13" | "P16")), "{name}");

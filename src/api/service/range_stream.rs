@@ -60,7 +60,7 @@ impl Api {
                 true => Ok(()),
                 false => state.permit_open_watch(&caller, &keys),
             };
-            let access = StreamAccess::follow(&self.node, call, permit);
+            let access = StreamAccess::follow(self, call, permit);
             if self.node.view().state.meta().generation == resolved.view.state.meta().generation {
                 break access;
             }
@@ -111,6 +111,7 @@ impl RangeResponseChunks {
         }
         #[cfg(simulated)]
         hold::pass(self.node.member_id(), HoldPoint::RangeChunk(&self.call)).await;
+        self.access.wait_until_recent(&self.node).await?;
         let view = self.node.view();
         self.access.check(&view.state)?;
         self.read_chunk(&view)

@@ -1,15 +1,20 @@
 //! The rule that ends a response in chunks: a RangeStream or a backup. It is the rule of watches, whoever the caller is.
 //!
 //! A stream ends at the first auth change that denies it, even if a later one undoes that. It also ends with its JWT's key
-//! or its provider's token, and if its member skips auth changes by installing a snapshot.
+//! or its provider's token, and if its member skips auth changes by installing a snapshot. A member that is cut
+//! off hears of no change, so each chunk also needs a recent quorum.
 
+use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::token_validity::TokenValidity;
-use crate::node::{AuthChangeSubscription, Node};
+use crate::config::{STALENESS_DEFAULT, STALENESS_OFF};
+use crate::node::{AuthChangeSubscription, Node, NodeError};
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, State};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 type PermissionCheck = Arc<dyn Fn(&State) -> Result<(), ApplyError> + Send + Sync>;
 
@@ -17,6 +22,7 @@ pub(super) struct StreamAccess {
     permit: PermissionCheck,
     changes: Arc<AuthChangeSubscription>,
     validity: TokenValidity,
+    staleness: Duration,
     /// Log index of the state that the stream sends.
     pub(super) index: u64,
 }
@@ -25,7 +31,7 @@ impl StreamAccess {
     /// Starts to check each auth change with `permit`. The stream must not send a state with other users or roles than a view
     /// that is loaded after this call, and the caller must set `index`.
     pub(super) fn follow(
-        node: &Node,
+        api: &Api,
         call: &CallContext,
         permit: impl Fn(&State) -> Result<(), ApplyError> + Send + Sync + 'static,
     ) -> StreamAccess {
@@ -36,10 +42,21 @@ impl StreamAccess {
             .filter(|_| !planted(Bug::KeyRotationF));
         StreamAccess {
             permit,
-            changes: (node.auth_changes()).subscribe(move |state| check(state).is_err()),
+            changes: (api.node.auth_changes()).subscribe(move |state| check(state).is_err()),
             validity: validity.unwrap_or_default(),
+            // A stricter bound would cost a round trip for every chunk.
+            staleness: api.max_staleness.unwrap_or_default().max(STALENESS_DEFAULT),
             index: 0,
         }
+    }
+
+    /// Waits until the member would know of an auth change that is older than the bound on staleness.
+    pub(super) async fn wait_until_recent(&self, node: &Node) -> Result<(), NodeError> {
+        if self.staleness != STALENESS_OFF && node.view().state.has_users() {
+            let deadline = Instant::now() + node.config().request_timeout();
+            node.recent_view(self.staleness, deadline).await?;
+        }
+        Ok(())
     }
 
     /// Checks that the stream may send a chunk while the member is in `state`.

@@ -125,6 +125,7 @@ const SERVER: &ModuleLayerTable = &[
         "api",
         &[
             "audit",
+            "config",
             "credential",
             "hold",
             "metrics",

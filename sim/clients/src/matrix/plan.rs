@@ -55,7 +55,8 @@ fn situation(&Cell { state, phase, .. }: &Cell) -> Situation {
         State::Leader => Situation { member: "'leader'", ..plain },
         State::Follower => Situation { member: "'last-follower'", ..plain },
         State::Lagging => Situation { member: HIT, first_faults: &[CUT_OFF], later_faults: &["kind='heal',wait_for='done',at_ms=200"], before_ms: 150, ..plain },
-        State::CutOff => Situation { member: HIT, first_faults: &[CUT_OFF], before_ms: 1_500, ..plain },
+        // A new call begins when the change is older than the default bound on staleness.
+        State::CutOff => Situation { member: HIT, first_faults: &[CUT_OFF], before_ms: 1_500, after_ms: if phase == Phase::After { 1_200 } else { 0 }, ..plain },
         // A pause would end the client's connection, and with it the call or the stream.
         State::Deposed if phase != Phase::After => Situation {
             member: HIT,

@@ -1,5 +1,4 @@
-//! Ends a running backup when its caller loses its access, stops reading, or reads so
-//! slowly that the store grows.
+//! Ends a running backup when its caller loses its access, stops reading, or reads so slowly that the store grows.
 //!
 //! A background task reads the backup and watches for these conditions. A check before each chunk would not be enough,
 //! because a client that has stopped reading asks for no further chunk.
@@ -37,8 +36,7 @@ type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
 
 impl SnapshotRpcResponseStream {
-    /// Starts sending the backup `chunks`. The stream ends with an error when `access`
-    /// does. `call` is the Snapshot call.
+    /// Starts sending the backup `chunks`. The stream ends with an error when `access` does. `call` is the Snapshot call.
     pub(super) fn spawn(
         chunks: BackupChunkStream,
         node: Node,
@@ -56,8 +54,8 @@ impl SnapshotRpcResponseStream {
             };
             let error = tokio::select! {
                 biased;
-                error = wait_for_denial(&node, access, has_token, &call_id, &audit) => error,
-                forwarded = forward(chunks, &sender, &node, idle_min) => match forwarded {
+                error = wait_for_denial(&node, &access, has_token, &call_id, &audit) => error,
+                forwarded = forward(chunks, &sender, &node, &access, idle_min) => match forwarded {
                     Ok(()) if planted(Bug::LeakB) => std::future::pending().await,
                     Ok(()) => return,
                     Err(reason) => {
@@ -67,7 +65,7 @@ impl SnapshotRpcResponseStream {
                 },
             };
             // `chunks` has been dropped, which frees the backup and its slot even if the client never reads the error.
-            drop(node);
+            drop((node, access));
             let _ = sender.send(Err(error)).await;
         });
         SnapshotRpcResponseStream(receiver)
@@ -88,11 +86,17 @@ async fn forward(
     mut chunks: BackupChunkStream,
     sender: &mpsc::Sender<NextChunk>,
     node: &Node,
+    access: &StreamAccess,
     idle_min: Duration,
 ) -> Result<(), &'static str> {
     let size_at_start = node.status().db_size;
     loop {
-        let chunk = chunks.next().await;
+        let mut chunk = chunks.next().await;
+        if matches!(chunk, Ok(Some(_)))
+            && let Err(error) = access.wait_until_recent(node).await
+        {
+            chunk = Err(error.into());
+        }
         let (is_last, waiting_since) = (!matches!(chunk, Ok(Some(_))), Instant::now());
         let mut sent = pin!(sender.send(chunk));
         let result = loop {
@@ -119,7 +123,7 @@ async fn forward(
 /// Waits until `access` ends or the member stops, and returns the error with which the running backup must end.
 async fn wait_for_denial(
     node: &Node,
-    access: StreamAccess,
+    access: &StreamAccess,
     has_token: bool,
     call_id: &str,
     audit: &CallAuditRecorder,

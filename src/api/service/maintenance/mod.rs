@@ -194,7 +194,7 @@ impl Api {
         let share = limits::acquire(limit, call.owner(), 1)?;
         let own = caller.clone();
         let permit = move |state: &State| check_running_backup(state, &own);
-        let mut access = StreamAccess::follow(&self.node, call, permit);
+        let mut access = StreamAccess::follow(self, call, permit);
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
         if state.auth_enabled() && !view.state.auth_enabled()
             || state.has_users() && !view.state.has_users()
