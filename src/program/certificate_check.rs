@@ -22,8 +22,8 @@ pub(super) fn warn_about_certificates(settings: &ServerSettings) {
     }
     if matches!(settings.tls[1], Some(CertificateSource::SelfSigned { .. })) {
         tracing::warn!(
-            "--peer-auto-tls checks no certificate, so anyone who can reach the \
-             peer port can act as a member, and read and change all data"
+            "--peer-auto-tls checks no certificate, so anyone who can reach the peer port can act as a member, and \
+             read and change all data"
         );
     }
     for suite in settings.tls_rules.unsupported_suites() {

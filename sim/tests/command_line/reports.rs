@@ -15,7 +15,9 @@ pub(super) fn with_members(directory: &Path, scenario: &str, members: u64) -> St
     let follower = if members == 1 { "1" } else { "\"follower\"" };
     let text = text.replace("\"follower\"", follower);
     let path = directory.join(format!("{scenario}.toml"));
-    std::fs::write(&path, format!("{text}[cluster]\nmembers = {members}\n")).unwrap();
+    let mut plan: gatehouse_sim::plan::Plan = toml::from_str(&text).unwrap();
+    plan.cluster.members = members;
+    std::fs::write(&path, toml::to_string(&plan).unwrap()).unwrap();
     path.to_str().unwrap().to_owned()
 }
 

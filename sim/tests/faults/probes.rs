@@ -54,7 +54,7 @@ pub(crate) fn plan(faults: &[Fault]) -> Option<Plan> {
         "version=1\nname='faults'\nnetwork.latency_ms={LATENCY}
         setup=[{{do='put',key='k',value='0'}},{{do='move-leader',to=1,member='leader'}},
             {add}{{do='get',key='k',member=1}},{auth}]
-        [cluster]\nmembers={members}\nspares={spares}\nheartbeat_ms={HEARTBEAT}\n"
+        [cluster]\nmembers={members}\nspares={spares}\nheartbeat_ms={HEARTBEAT}\nmax_staleness_ms='off'\n"
     );
     let mut first = "do='get',key='k',serializable=true";
     if !auth.is_empty() {

@@ -5,7 +5,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::explore::{OrderSummary, explore_orders};
-use gatehouse_sim::plan::{HeldAt, Plan, RaceOrder, RandomRange, scenarios};
+use gatehouse_sim::plan::{HeldAt, MaxStaleness, Plan, RaceOrder, RandomRange, scenarios};
 use gatehouse_sim::run::{Caveats, FinishedRun, RunOptions, RunSpec, run};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -30,7 +30,9 @@ fn plan(call: &str, change: &str, rest: &str) -> Plan {
          [[client]]\nname = 'alice'\nmember = 'follower'\n\
          steps = [{{ {LOGIN}, wait_for = 'ready', label = 'in' }}, {{ {call}, label = 'call' }}]"
     );
-    let plan: Plan = toml::from_str(&text).unwrap();
+    let mut plan: Plan = toml::from_str(&text).unwrap();
+    // With a bound, the first serializable read would wait until its member has caught up.
+    plan.cluster.max_staleness_ms = Some(MaxStaleness::Off);
     plan.check().unwrap();
     plan
 }

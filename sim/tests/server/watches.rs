@@ -371,12 +371,12 @@ fn requests_with_require_leader_fail_when_the_member_has_no_leader() {
             no_leader
         );
         plain_watcher.assert_no_response().await;
-        // Clients that do not require a leader can still read the member's local state.
-        plain.get("foo", true).await.unwrap();
-        assert_eq!(
-            error_code_and_text(&requires_leader.get("foo", true).await),
-            no_leader
-        );
+        // Clients that do not require a leader can still read the member's status.
+        let mut maintenance = pb::maintenance_client::MaintenanceClient::new(plain.channel.clone());
+        for (client, expected) in [(&plain, None), (&requires_leader, no_leader)] {
+            let status = maintenance.status(client.build_request(pb::StatusRequest {}));
+            assert_eq!(error_code_and_text(&status.await), expected);
+        }
         let mut watch = WatchClient::new(requires_leader.channel.clone());
         let messages = tokio_stream::pending::<pb::WatchRequest>();
         let rejected = watch.watch(requires_leader.build_request(messages)).await;

@@ -227,7 +227,8 @@ impl SimulatedJwtKeys {
     }
 
     /// Makes one key file of `member` invalid, until the next call of [`SimulatedJwtKeys::write`] or until the member
-    /// boots or is about to distrust the file. `choice` is a random number that selects the file. Returns the file's name and its defect.
+    /// boots or is about to distrust the file. `choice` is a random number that selects the file. Returns the file's
+    /// name and its defect.
     pub(crate) fn damage(&self, member: u64, choice: u64) -> Option<String> {
         let state = &mut *self.key_files();
         // A machine that has never booted has no files yet.

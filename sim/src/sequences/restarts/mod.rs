@@ -192,7 +192,6 @@ impl RestartSequence<'_> {
             self.log_in(at).await?,
             self.log_in(at + rng.one_of(&[1, 2])).await?,
         );
-        let was_leader = self.leader().await? == at;
         let (mut watch, age) = (
             session.idle_watch(false).await?,
             Self::lease_age(&other).await?,

@@ -156,6 +156,17 @@ fn closing_a_websocket_cancels_the_rpc_running_over_it() {
 }
 
 #[test]
+fn by_default_websocket_admits_only_the_members_own_address_as_origin() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let address = cluster.members[0].address();
+    for (origin, status) in [(address.as_str(), "101"), ("there.example", "403")] {
+        let header = format!("Origin: http://{origin}\r\n");
+        let head = WebSocketClient::open(&address, "/v3/watch", &header).head;
+        assert_eq!(head.split(' ').nth(1), Some(status), "{origin}");
+    }
+}
+
+#[test]
 fn websocket_endpoint_rejects_invalid_requests_and_disallowed_origins() {
     let cluster = GatehouseCluster::start_in_memory(&["--cors=https://here.example"]);
     let address = cluster.members[0].address();

@@ -1,5 +1,6 @@
 //! Checks that a RangeStream or a backup gets no further chunk once its member has made a revocation visible, has
-//! removed the key of its JWT, or has seen its provider's token expire (P13). `docs/auth.md`: such a call "ends when the member applies the change".
+//! removed the key of its JWT, or has seen its provider's token expire (P13). `docs/auth.md`: such a call "ends when the
+//! member applies the change".
 //!
 //! A history shows the time of a chunk only if the plan holds the call before it.
 
