@@ -83,12 +83,7 @@ pub(super) async fn run(
     }
     let (mut reloads, mut warnings) = (0, loaded.partly_unused);
     for _ in 0..4 {
-        let expected = [loaded.trusted.len() as u64, reloads, 0];
-        expect(
-            "the number of keys, reloads and errors",
-            session.metrics(METRICS).await?,
-            expected,
-        )?;
+        expect_metrics(&session, &loaded, reloads, 0).await?;
         expect(
             "the number of warnings",
             log.values(UNUSED_WARNING, "unused").len(),
@@ -107,19 +102,14 @@ pub(super) async fn run(
             *on_disk.lock() = old;
         } else if !new.errors.is_empty() {
             sleep(RELOAD_TIME).await;
-            expect(
-                "the metrics",
-                session.metrics(METRICS).await?,
-                [expected[0], reloads, 1],
-            )?;
+            expect_metrics(&session, &loaded, reloads, 1).await?;
             if rng.chance(0.5) {
                 cluster.step("delete the files");
                 on_disk.lock().contents.clear();
                 sleep(DISTRUST_TIME - RELOAD_TIME).await;
                 let mut secret = loaded.clone();
                 secret.trusted.retain(|it| it.key == TestKey::Secret);
-                let expected = [secret.trusted.len() as u64, reloads, 1];
-                expect("the metrics", session.metrics(METRICS).await?, expected)?;
+                expect_metrics(&session, &secret, reloads, 1).await?;
                 check_watches(std::mem::take(&mut watches), &secret).await?;
             }
             cluster.step("restore the files");
@@ -132,6 +122,19 @@ pub(super) async fn run(
         check_watches(watches, &loaded).await?;
     }
     Ok(())
+}
+
+async fn expect_metrics(
+    session: &Session,
+    loaded: &KeyFiles,
+    reloads: u64,
+    errors: u64,
+) -> Checked {
+    expect(
+        "the number of keys, reloads and errors",
+        session.metrics(METRICS).await?,
+        [loaded.trusted.len() as u64, reloads, errors],
+    )
 }
 
 /// Checks that exactly those watches have ended whose key is no longer in the files `loaded`.
