@@ -78,7 +78,7 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// first deliver their earlier events.
     needs_login: Option<ApiError>,
     /// Whether a watch was rejected for the stream's token. The stream then ends once it is idle, because some clients
-    /// would go on using it after a new login.
+    /// would go on using it after a new login. With `--watch-auth=create` it stays open, as in etcd.
     has_invalid_token: bool,
     /// The failure of a watch that the member could not decide on. It ends the stream, so that the client tries again.
     unavailable: Option<CallFailure>,
@@ -290,8 +290,8 @@ where
                 let call = (self.begin_call)(&self.api);
                 let is_resumption = create.start_revision > 0;
                 let opened = self.create(&call, create).await;
-                self.has_invalid_token =
-                    matches!(opened, Err(ApiError::Refused(ApplyError::InvalidAuthToken)));
+                self.has_invalid_token = self.api.node.config().watch.rechecks
+                    && matches!(opened, Err(ApiError::Refused(ApplyError::InvalidAuthToken)));
                 let response = match self.api.finish(&call, opened) {
                     Ok(response) => response,
                     Err(failure) if failure.error.is_unavailable() => {
