@@ -33,7 +33,19 @@
 #[cfg(simulated)]
 extern crate simulated_tokio as tokio;
 
+// `args` belongs to the binary, and so calls this library by its name.
+#[cfg(simulated)]
+extern crate self as gatehouse;
+
 mod api;
+#[cfg(simulated)]
+#[allow(
+    dead_code,
+    unused_imports,
+    clippy::field_reassign_with_default,
+    reason = "the module is written for the binary, and a simulation uses only the flags of a member"
+)]
+mod args;
 mod audit;
 #[doc(hidden)]
 pub mod bolt;
@@ -61,6 +73,9 @@ mod wire;
 
 #[doc(hidden)]
 pub use api::gateway_route;
+#[cfg(simulated)]
+#[doc(hidden)]
+pub use args::simulation::MemberFlags;
 #[cfg(simulated)]
 #[doc(hidden)]
 pub use hooks::hold;

@@ -1,13 +1,6 @@
 //! The server binary. Exit codes: 0 after a requested shutdown, 1 on failure, 2 on a usage error.
 
-#[cfg(any(not(simulated), test))]
-#[cfg_attr(
-    simulated,
-    allow(
-        dead_code,
-        reason = "only the unit tests use the module in a simulation build"
-    )
-)]
+#[cfg(not(simulated))]
 mod args;
 
 #[cfg(not(simulated))]

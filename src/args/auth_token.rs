@@ -20,7 +20,7 @@ pub(crate) enum AuthTokenFlagValue {
 
 /// Options of `--auth-token=jwt,…`: key files, signing method, token lifetime and rules for claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct JwtOptions(Box<JwtSettings>);
+pub(crate) struct JwtOptions(pub(super) Box<JwtSettings>);
 
 impl FromStr for AuthTokenFlagValue {
     type Err = String;

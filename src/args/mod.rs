@@ -16,6 +16,8 @@ mod error;
 pub(crate) mod input;
 mod listen;
 pub(crate) mod log;
+#[cfg(simulated)]
+pub(crate) mod simulation;
 pub(crate) mod table;
 mod tls;
 mod url;

@@ -144,6 +144,10 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn api_started(&self, _first_busy: Box<dyn Fn() -> Option<&'static str> + Send>) {}
 
+    /// Called in a simulation at startup with the member's `Node`, a type that this layer cannot name.
+    #[doc(hidden)]
+    fn node_started(&self, _node: &dyn std::any::Any) {}
+
     /// Called when a member that keeps an audit log begins to handle a call, or a request on a stream. `call` is the
     /// client's `x-request-id`, empty if it sent none.
     fn audited_call_received(&self, _call: &str) {}

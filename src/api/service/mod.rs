@@ -138,6 +138,7 @@ impl Api {
             planted_identity_slot: SharedCallerForPlantedBugs::default(),
         };
         if cfg!(simulated) {
+            api.node.observer().node_started(&api.node);
             let (calls, first_in_use) = (Arc::clone(&api.calls), api.limits.first_in_use());
             api.node.observer().api_started(Box::new(move || {
                 let has_calls =

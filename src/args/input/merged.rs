@@ -59,7 +59,7 @@ impl MergedFlagValues {
     /// Returns the values that were given for the flags that Gatehouse supports. As in etcd, a flag that is set to the
     /// empty string counts as not given, so it is left out. The two exceptions are `--name` and
     /// `--initial-cluster-token`.
-    pub(super) fn supported_values(&self) -> impl Iterator<Item = &UserSuppliedFlagValue> {
+    pub(crate) fn supported_values(&self) -> impl Iterator<Item = &UserSuppliedFlagValue> {
         let is_text = |value| {
             matches!(
                 value,
