@@ -2,7 +2,9 @@
 
 use crate::failover::Failover;
 use crate::members::AnyChannel;
+use crate::settings::channel_options;
 use etcd_client::{BalancedChannelBuilder, Channel, Client, ConnectOptions, Error};
+use gatehouse::platform::{ChannelOptions, Keepalive};
 use http::Uri;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,9 +16,9 @@ use tonic::transport::channel::Change;
 /// Replaces [`Client::connect`], which needs a real tokio runtime. Call it on a madsim node that has an IP address,
 /// with some or all of [`Members::endpoints`](crate::Members::endpoints).
 ///
-/// The client fails over like [`Members::channel`](crate::Members::channel). The user, the timeout, the leader
-/// requirement and the token refresh in `options` apply. The keepalive settings and the connect timeout are ignored in
-/// favour of [`KEEPALIVE`](crate::KEEPALIVE), and TLS settings are ignored.
+/// The client fails over like [`Members::channel`](crate::Members::channel). All `options` apply, except those for TLS,
+/// TCP keepalive and the connect timeout. As with the real client, a call or stream on a frozen member waits for ever
+/// unless a keepalive or a timeout ends it.
 ///
 /// # Errors
 /// Returns the errors of [`Client::connect`], and [`Error::InvalidArgs`] for an `https` endpoint.
@@ -30,13 +32,44 @@ pub async fn connect<E: AsRef<str>, S: AsRef<[E]>>(
             format!("cannot connect to {url}: the simulated cluster has no TLS, use http://");
         return Err(Error::InvalidArgs(reason));
     }
-    let timeout = options.as_ref().and_then(timeout_of);
-    Client::connect_with_balanced_channel(endpoints, options, ChannelBuilder { timeout }).await
+    let builder = ChannelBuilder::of(&options.clone().unwrap_or_default());
+    Client::connect_with_balanced_channel(endpoints, options, builder).await
 }
 
+#[derive(Debug, PartialEq)]
 struct ChannelBuilder {
     /// Time that a call waits for its response headers.
     timeout: Option<Duration>,
+    keepalive: Option<Keepalive>,
+    notices_idle_failure: bool,
+}
+
+impl ChannelBuilder {
+    /// Neither `etcd-client` nor tonic has getters for the options, so they are read from the `Debug` output.
+    fn of(options: &ConnectOptions) -> ChannelBuilder {
+        let text = format!("{options:?}");
+        // The search starts at the end, because the user name and the password come first.
+        let field = |name: &str| {
+            let (_, rest) = text
+                .rsplit_once(&format!(", {name}: "))
+                .expect("etcd-client 0.21 prints this option");
+            rest
+        };
+        let optional = |name| Some(field(name).strip_prefix("Some(")?.split_once(')')?.0);
+        let keepalive = optional("keep_alive").and_then(|pair| {
+            let (interval, timeout) = pair.strip_prefix('(')?.split_once(", ")?;
+            Some(Keepalive {
+                interval: duration(interval)?,
+                timeout: duration(timeout)?,
+            })
+        });
+        ChannelBuilder {
+            timeout: optional("timeout").and_then(duration),
+            keepalive,
+            notices_idle_failure: keepalive.is_none()
+                || field("keep_alive_while_idle").starts_with("true"),
+        }
+    }
 }
 
 impl BalancedChannelBuilder for ChannelBuilder {
@@ -48,8 +81,19 @@ impl BalancedChannelBuilder for ChannelBuilder {
     ) -> Result<(Channel, mpsc::Sender<Change<Uri, Endpoint>>), Error> {
         // Only a call takes changes from the queue, so a full queue would block `Client::add_endpoint` for ever.
         let (sender, changes) = mpsc::channel::<Change<Uri, Endpoint>>(Semaphore::MAX_PERMITS);
-        let (changes, failover) = (Arc::new(Mutex::new(changes)), Failover::default());
-        let Self { timeout } = self;
+        let Self {
+            timeout,
+            keepalive,
+            notices_idle_failure,
+        } = self;
+        let options = ChannelOptions {
+            keepalive,
+            ..channel_options()
+        };
+        let (changes, failover) = (
+            Arc::new(Mutex::new(changes)),
+            Failover::new(options, notices_idle_failure),
+        );
         let service = tower::service_fn(move |request| {
             let mut changes = changes.lock().unwrap_or_else(PoisonError::into_inner);
             while let Ok(change) = changes.try_recv() {
@@ -82,12 +126,8 @@ fn address(uri: &Uri) -> String {
     )
 }
 
-/// Returns the value of [`ConnectOptions::with_timeout`]. Neither `etcd-client` nor tonic has a getter for it, so it is
-/// read from the `Debug` output. The search starts at the end, because the user name and the password come first.
-fn timeout_of(options: &ConnectOptions) -> Option<Duration> {
-    let text = format!("{options:?}");
-    let (_, value) = text.rsplit_once(", timeout: ")?;
-    let (value, _) = value.strip_prefix("Some(")?.split_once(')')?;
+/// Parses the `Debug` output of a duration.
+fn duration(value: &str) -> Option<Duration> {
     let units = [("ns", 1e-9), ("µs", 1e-6), ("ms", 1e-3), ("s", 1.0)];
     let seconds = units
         .into_iter()
@@ -100,16 +140,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeout_is_read_from_the_options() {
+    fn timeout_and_keepalive_are_read_from_the_options() {
         let others = ConnectOptions::new()
-            .with_user("root", ", timeout: Some(9s)")
+            .with_user("root", ", timeout: Some(9s), keep_alive: Some((9s, 9s))")
+            .with_tcp_keepalive(Duration::from_secs(7))
             .with_connect_timeout(Duration::from_secs(8));
-        assert_eq!(timeout_of(&others), None);
+        let unset = ChannelBuilder::of(&others);
+        assert_eq!((unset.timeout, unset.keepalive), (None, None));
         for timeout in [0, 7, 7_500, 250_000_000, 1_500_000_000].map(Duration::from_nanos) {
-            assert_eq!(
-                timeout_of(&others.clone().with_timeout(timeout)),
-                Some(timeout)
-            );
+            let interval = 2 * timeout;
+            let options = others
+                .clone()
+                .with_timeout(timeout)
+                .with_keep_alive(interval, timeout);
+            let expected = ChannelBuilder {
+                timeout: Some(timeout),
+                keepalive: Some(Keepalive { interval, timeout }),
+                notices_idle_failure: true,
+            };
+            assert_eq!(ChannelBuilder::of(&options), expected);
         }
     }
 }

@@ -4,23 +4,27 @@
 //! that is cut off from its peers still answers pings. The channel therefore probes a member before it uses it, and
 //! observes how each call ends. It never resends a call, because the member may have executed it.
 
-use crate::settings::{KEEPALIVE, channel_options};
+use crate::call_log;
+use crate::settings::KEEPALIVE;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{Channel, with_deadline};
+use gatehouse::platform::{Channel, ChannelOptions, with_deadline};
 use http_body_util::BodyExt as _;
 use madsim::rand::Rng as _;
 use pb::kv_client::KvClient;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tonic::body::Body;
 use tonic::{Code, Status};
-use tower::ServiceExt as _;
 
 /// A channel to several members. Clones share the connections and the choice of a member.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Failover(Arc<Mutex<Rotation>>);
 
 #[derive(Default)]
 struct Rotation {
+    options: ChannelOptions,
+    /// Whether the channel leaves a member whose idle connection has closed. A [`Channel`] with a keepalive pings while
+    /// it is idle too, so a client that has switched those pings off must not profit from them.
+    notices_idle_failure: bool,
     /// The members, in the order in which they are tried.
     endpoints: Vec<Endpoint>,
     /// Whether the first member has passed its probe, and is in use.
@@ -44,12 +48,20 @@ struct CallGuard {
 }
 
 impl Failover {
+    pub(crate) fn new(options: ChannelOptions, notices_idle_failure: bool) -> Failover {
+        Failover(Arc::new(Mutex::new(Rotation {
+            options,
+            notices_idle_failure,
+            ..Rotation::default()
+        })))
+    }
+
     /// Adds the member at `address` (`host:port`), unless the channel has it already.
     pub(crate) fn insert(&self, address: String) {
-        let endpoints = &mut self.rotation().endpoints;
-        if endpoints.iter().all(|known| known.address != address) {
-            let channel = Channel::new(&address, channel_options());
-            endpoints.push(Endpoint { address, channel });
+        let mut rotation = self.rotation();
+        if rotation.position(&address).is_none() {
+            let channel = Channel::new(&address, rotation.options);
+            rotation.endpoints.push(Endpoint { address, channel });
         }
     }
 
@@ -66,8 +78,8 @@ impl Failover {
         request: http::Request<Body>,
     ) -> Result<http::Response<Body>, Status> {
         let Endpoint { address, channel } = self.select().await?;
-        let mut guard = self.guard(address);
-        let response = channel.oneshot(request).await?;
+        let mut guard = self.guard(address.clone());
+        let response = call_log::send(address, channel, request).await?;
         // An early error has its status in the headers. Every other call has it in the trailers.
         guard.observe(response.headers());
         Ok(response.map(|body| {
@@ -88,7 +100,9 @@ impl Failover {
             let Some(first) = rotation.endpoints.first() else {
                 return Err(Status::unavailable("the client has no endpoints"));
             };
-            if rotation.is_settled && first.channel.is_connected() {
+            if rotation.is_settled
+                && (first.channel.is_connected() || !rotation.notices_idle_failure)
+            {
                 return Ok(first.clone());
             }
             if !std::mem::replace(&mut rotation.has_started, true) {

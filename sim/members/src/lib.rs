@@ -3,86 +3,27 @@
 //! test can make fail.
 //!
 //! ```no_run
-//! # async fn test() -> Result<(), tonic::Status> {
-//! let handle = madsim::runtime::Handle::current();
-//! let etcd = gatehouse_madsim::Cluster::new(3).auth("secret").start(&handle).await;
-//! let channel = etcd.channel(); // For any client of etcd's protocol that takes a tower service.
-//! etcd.kill(1);
-//! # Ok(())
-//! # }
+//! use gatehouse_madsim::{Access, Cluster, simulate};
+//!
+//! simulate(100, async || {
+//!     let cluster = Cluster::new(3).auth("secret").role("app", Access::ReadWrite, "/app/");
+//!     let etcd = cluster.user("app", "password", &["app"]).start(&madsim::runtime::Handle::current()).await;
+//!     let channel = etcd.channel(); // For any client of etcd's protocol that takes a tower service.
+//!     etcd.inject_faults(std::time::Duration::from_secs(60)).await;
+//! });
 //! ```
 //!
-//! [`Cluster`] configures a cluster, and [`Members`] controls the running one. With the feature `etcd-client`,
-//! `client::connect` replaces that crate's `Client::connect`. Gatehouse's own simulator builds its members on
-//! [`Machine`].
+//! `docs/your-service.md` in Gatehouse's repository shows how to set up a project and test a service.
 //!
-//! # Use it in your tests
-//!
-//! Add these lines to your `Cargo.toml`, with the address of Gatehouse's repository in place of `URL`:
-//!
-//! ```toml
-//! [dependencies]
-//! etcd-client = "0.21"
-//! tokio = { version = "0.2.30", package = "madsim-tokio", features = ["macros", "rt", "rt-multi-thread", "time"] }
-//!
-//! [lints.rust]
-//! unexpected_cfgs = { level = "warn", check-cfg = ["cfg(madsim)"] }
-//!
-//! [target.'cfg(madsim)'.dependencies]
-//! gatehouse-madsim = { git = "URL", features = ["etcd-client"] }
-//! madsim = "0.2.34"
-//! ```
-//!
-//! A simulation has no tokio runtime, so tokio's `spawn`, timers and sockets panic with "there is no reactor running".
-//! The lines above therefore replace tokio with `madsim-tokio`. In a normal build, that crate is the real tokio. In a
-//! build with `--cfg madsim`, it simulates tasks, timers and sockets. Your dependencies keep using the real tokio, so
-//! `etcd-client`'s `Client::connect` still panics. In a simulation, call `gatehouse_madsim::client::connect` instead,
-//! with the same arguments.
-//!
-//! This test writes a key, kills the leader, and reads the key from the remaining members:
-//!
-//! ```rust,no_run
-//! # #[cfg(feature = "etcd-client")]
-//! # mod example {
-//! use etcd_client::{Client, ConnectOptions, Error};
-//!
-//! pub async fn connect(endpoints: Vec<String>) -> Result<Client, Error> {
-//!     let options = Some(ConnectOptions::new().with_user("root", "secret"));
-//!     #[cfg(not(madsim))]
-//!     let client = Client::connect(endpoints, options);
-//!     #[cfg(madsim)]
-//!     let client = gatehouse_madsim::client::connect(endpoints, options);
-//!     client.await
-//! }
-//!
-//! #[cfg(madsim)]
-//! #[madsim::test]
-//! async fn acknowledged_write_survives_leader_failure() {
-//!     let handle = madsim::runtime::Handle::current();
-//!     let etcd = gatehouse_madsim::Cluster::new(3).auth("secret").start(&handle).await;
-//!     let node = handle.create_node().ip([10, 0, 0, 1].into()).build();
-//!     let test = node.spawn(async move {
-//!         let mut client = connect(etcd.endpoints()).await.unwrap();
-//!         client.put("a", "1", None).await.unwrap();
-//!         etcd.kill(etcd.leader().unwrap());
-//!         while client.get("a", None).await.is_err() {}
-//!         assert_eq!(client.get("a", None).await.unwrap().kvs()[0].value(), b"1");
-//!     });
-//!     test.await.unwrap();
-//! }
-//! # }
-//! ```
-//!
-//! Run it with madsim's flags. If you put them into `.cargo/config.toml` instead, your release builds become
-//! simulations too.
-//!
-//! ```console
-//! $ RUSTFLAGS='--cfg madsim --cfg getrandom_backend="linux_getrandom"' cargo test
-//! ```
+//! [`simulate`] runs a test with many seeds, [`Cluster`] configures a cluster, and [`Members`] controls the running one.
+//! With the feature `etcd-client`, `client::connect` replaces that crate's `Client::connect`, which panics in a
+//! simulation with "there is no reactor running". Gatehouse's own simulator builds its members on [`Machine`].
 //!
 //! The build of `etcd-client` needs `protoc` (Debian: `protobuf-compiler`). Put it in `PATH`, because raft-rs does not
-//! build in your crate if `PROTOC` names a release after 3. The environment variable `MADSIM_TEST_NUM` sets how many
-//! seeds each test runs with, and `MADSIM_TEST_SEED` sets the first of them.
+//! build in your crate if `PROTOC` names a release after 3.
+//!
+//! A cluster also runs under `#[madsim::test]` or a madsim `Runtime`. Those run all seeds in one process, where a seed
+//! of a batch may not replay alone, and they print no report.
 //!
 //! # What a test can do to the cluster
 //!
@@ -90,6 +31,9 @@
 //!
 //! | method | effect |
 //! |---|---|
+//! | `inject_faults` | injects seeded crashes, pauses, partitions and lost tokens for a while, and then heals them |
+//! | `grant_role`, `revoke_role`, `change_password` | change a user's access |
+//! | `expire_tokens` | invalidates all simple tokens |
 //! | `kill`, `restart` | `kill` cuts a member's power, so unsynced writes may be lost, wholly or in part. `restart` boots the member again from the data on its disk |
 //! | `pause`, `resume` | `pause` freezes a member's machine while simulated time goes on |
 //! | `isolate`, `rejoin` | `isolate` disconnects a member from the network |
@@ -108,9 +52,9 @@
 //!
 //! # Clients
 //!
-//! Clients must run on a madsim node that has an IP address. The test function itself has no IP address, so calls made
-//! directly from it fail with "connection refused". Create a separate client on each node, because a client's
-//! connections belong to the node that first uses it. The members have the addresses `10.79.0.1` and so on;
+//! Clients must run on a madsim node that has an IP address. The test of [`simulate`] does, but a `#[madsim::test]`
+//! function does not, so its calls fail with "connection refused". Create a separate client on each node, because a
+//! client's connections belong to the node that first uses it. The members have the addresses `10.79.0.1` and so on;
 //! `Cluster::network` sets the first three octets.
 //!
 //! `client::connect` and `channel` use one member at a time, whereas the real `etcd-client` spreads its calls over the
@@ -119,9 +63,8 @@
 //! failed write may or may not have been applied. Your program must itself reopen any watch or lease keep-alive stream
 //! that has failed. As in etcd, a loss of quorum ends a watch only if the client set `with_require_leader`.
 //!
-//! `client::connect` ignores the options for keepalive, connect timeout and TLS, and applies all others. It rejects
-//! `https` endpoints. The members support neither TLS nor JWTs. The client detects an unresponsive member within two
-//! seconds.
+//! `channel` detects an unresponsive member within two seconds. `client::connect` does so only if its options set a
+//! keepalive. It rejects `https` endpoints, because the members have no TLS.
 //!
 //! # Example
 //!
@@ -138,18 +81,26 @@
 
 extern crate simulated_tokio as tokio;
 
+mod admin;
+mod call_log;
 #[cfg(feature = "etcd-client")]
 pub mod client;
 mod cluster;
 mod failover;
+mod flags;
 #[doc(hidden)]
 pub mod logging;
 mod machine;
 mod members;
+mod nemesis;
+mod progress;
+mod repeat_command;
+mod seeds;
 mod settings;
 pub mod syscall_shim;
+mod timeline;
 
-pub use cluster::Cluster;
+pub use cluster::{Access, Cluster};
 /// Generated gRPC clients and messages of etcd's services, for tests that have no etcd client library.
 pub use gatehouse::pb;
 pub use gatehouse::platform::Channel;
@@ -157,4 +108,5 @@ pub use gatehouse::platform::Channel;
 pub use gatehouse::platform::DiskOperation;
 pub use machine::{Machine, MachineRunState};
 pub use members::{AnyChannel, Members};
+pub use seeds::simulate;
 pub use settings::{CLIENT_PORT, KEEPALIVE, PEER_PORT, connect, settings};

@@ -14,7 +14,7 @@ pub const CLIENT_PORT: u16 = 2379;
 /// Port on which members listen for peers.
 pub const PEER_PORT: u16 = 2380;
 
-/// Keepalive interval of client connections, which is also their keepalive timeout. A client therefore detects a
+/// Keepalive interval of this crate's channels, which is also their keepalive timeout. A client therefore detects a
 /// network partition within twice this time. The server's side of the broken connection is cleaned up too.
 pub const KEEPALIVE: Duration = Duration::from_secs(1);
 
@@ -22,10 +22,10 @@ pub const KEEPALIVE: Duration = Duration::from_secs(1);
 ///
 /// The low cost hides no race conditions. Races depend on the virtual time that a password check takes, and not on its
 /// real CPU time.
-const BCRYPT_COST: u32 = 4;
+pub(crate) const BCRYPT_COST: u32 = 4;
 
 /// Number of concurrent password checks on one member, as on a machine with two free cores.
-const PASSWORD_WORKERS: usize = 2;
+pub(crate) const PASSWORD_WORKERS: usize = 2;
 
 /// etcd's default for `--max-txn-ops`.
 const TXN_OPS_MAX: usize = 128;

@@ -377,7 +377,10 @@ mod with_etcd_client {
         for (seed, fault) in (1..).zip(FAULTS) {
             on_seed(seed, move |handle| async move {
                 let etcd = Cluster::new(3).auth("secret").start(&handle).await;
-                let options = root().with_require_leader(true);
+                let second = Duration::from_secs(1);
+                let options = root()
+                    .with_require_leader(true)
+                    .with_keep_alive(second, second);
                 let mut client = connect(etcd.endpoints(), Some(options)).await.unwrap();
                 let lease = client.lease_grant(60, None).await.unwrap().id();
                 let (_keeper, mut renewals) = client.lease_keep_alive(lease).await.unwrap();
@@ -396,6 +399,47 @@ mod with_etcd_client {
                 let mut watch = client.watch("a", Some(options)).await.unwrap();
                 assert!(watch.message().await.unwrap().unwrap().created());
                 assert_eq!(watch.message().await.unwrap().unwrap().events().len(), 1);
+            });
+        }
+    }
+
+    #[test]
+    fn watch_on_a_frozen_member_ends_only_as_the_keepalive_says() {
+        let seconds = Duration::from_secs;
+        for (options, expected) in [
+            (root(), None),
+            (root().with_keep_alive(seconds(4), seconds(3)), Some(7)),
+        ] {
+            let noticed = on_seed(1, move |handle| {
+                let options = options.clone();
+                async move {
+                    let etcd = Cluster::new(1).auth("secret").start(&handle).await;
+                    let mut client = connect(etcd.endpoints(), Some(options)).await.unwrap();
+                    let mut watch = client.watch("a", None).await.unwrap();
+                    assert!(watch.message().await.unwrap().unwrap().created());
+                    etcd.pause(1);
+                    let start = Instant::now();
+                    let ended = timeout(seconds(600), watch.message()).await;
+                    ended.ok().map(|_| start.elapsed().as_secs())
+                }
+            });
+            assert_eq!(noticed, expected);
+        }
+    }
+
+    #[test]
+    fn idle_client_avoids_a_frozen_member_only_if_it_pings_while_idle() {
+        for (while_idle, expected) in [(true, Code::Ok), (false, Code::Unavailable)] {
+            on_seed(1, move |handle| async move {
+                let etcd = Cluster::new(3).start(&handle).await;
+                let second = Duration::from_secs(1);
+                let options = ConnectOptions::new()
+                    .with_keep_alive(second, second)
+                    .with_keep_alive_while_idle(while_idle);
+                let mut client = connect(etcd.endpoints(), Some(options)).await.unwrap();
+                etcd.pause(member_in_use(&mut client).await);
+                sleep(10 * second).await;
+                assert_eq!(code(client.get("a", None).await), expected);
             });
         }
     }

@@ -1,0 +1,42 @@
+//! Builds the shell command that repeats one seed of a test.
+
+use std::env;
+use std::os::unix::process::parent_id;
+use std::path::Path;
+
+/// madsim's variable for the seed.
+pub(crate) const SEED: &str = "MADSIM_TEST_SEED";
+
+/// Other variables that affect the build or the run.
+const VARIABLES: [&str; 6] = [
+    "MADSIM_TEST_CONFIG",
+    "MADSIM_TEST_TIME_LIMIT",
+    "MADSIM_TEST_CHECK_DETERMINISM",
+    "MADSIM_ALLOW_SYSTEM_THREAD",
+    "CARGO_TARGET_DIR",
+    "RUSTFLAGS",
+];
+
+pub(crate) fn repeat_command(test: &str, seed: u64) -> String {
+    let quote = |word: &str| shlex::try_quote(word).unwrap_or_default().into_owned();
+    let variables = VARIABLES.iter().filter_map(|name| {
+        let value = env::var(name).ok()?;
+        Some(format!("{name}={}", quote(&value)))
+    });
+    let own_program = || vec![env::current_exe().unwrap_or_default().display().to_string()];
+    let program = cargo_command().unwrap_or_else(own_program);
+    let mut words = vec![format!("{SEED}={seed}")];
+    words.extend(variables.chain(program.iter().map(|word| quote(word))));
+    format!("{} --exact {}", words.join(" "), quote(test))
+}
+
+/// Returns the cargo command that started this process, up to and including `--`. Only that command knows the package,
+/// features and profile, and unlike the test's program, it picks up a fix.
+fn cargo_command() -> Option<Vec<String>> {
+    let line = std::fs::read_to_string(format!("/proc/{}/cmdline", parent_id())).ok()?;
+    let mut words = line.split_terminator('\0');
+    let is_cargo = Path::new(words.next()?).ends_with("cargo");
+    let arguments = words.take_while(|word| *word != "--");
+    let words = ["cargo"].into_iter().chain(arguments).chain(["--"]);
+    is_cargo.then(|| words.map(ToOwned::to_owned).collect())
+}

@@ -1,0 +1,208 @@
+//! Runs a test with many seeds, each in a process of its own.
+//!
+//! A thread per seed is not enough. tokio seeds the generator behind `select!` and `watch` from a counter of the process, and
+//! other crates have such state too, so a run would depend on the runs before it. The test's program is therefore
+//! started again for each seed, and runs only this test.
+
+use crate::repeat_command::{SEED, repeat_command};
+use crate::{logging, syscall_shim, timeline};
+use madsim::runtime::{Builder, Runtime};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::io::{self, Read as _};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use std::{env, thread};
+use tracing::Level;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+
+/// Variable that tells the process of a seed which of the test's calls of [`simulate`] it runs.
+const CALL: &str = "GATEHOUSE_MADSIM_CALL";
+
+/// Exit code of a seed that has passed. The test harness also exits with 0 if it has run nothing.
+const PASSED: i32 = 77;
+
+/// Default limit of simulated time. Heartbeats never end, so madsim cannot notice that a test waits for ever.
+const TIME_LIMIT: Duration = Duration::from_hours(1);
+
+/// IP address of the node that runs the test.
+const TEST_ADDRESS: [u8; 4] = [10, 78, 0, 1];
+
+/// Held by the test that uses all cores.
+static CORES: Mutex<()> = Mutex::new(());
+
+thread_local! {
+    static CALLS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Runs `test` in a simulation with each seed from 1 to `seeds`, on all cores. Call it in a `#[test]` function.
+///
+/// Each seed has its own process, so it gives the same run in a batch as alone. That process also runs the code of the
+/// test function before this call. `test` runs on a node with the address 10.78.0.1, so it can use clients directly.
+///
+/// | variable | effect |
+/// |---|---|
+/// | `MADSIM_TEST_SEED` | runs only this seed, or starts with it if `MADSIM_TEST_NUM` is set |
+/// | `MADSIM_TEST_NUM`, `MADSIM_TEST_JOBS` | the number of seeds, and of simultaneous processes |
+/// | `MADSIM_TEST_TIME_LIMIT` | the simulated seconds after which a seed fails; by default 3600 |
+/// | `MADSIM_TEST_CHECK_DETERMINISM` | runs each seed twice, and compares the output and the final time |
+/// | `MADSIM_TEST_CONFIG` | madsim's configuration file |
+/// | `RUST_LOG` | prints a log, such as `debug`. It omits h2 and hyper unless it names them |
+///
+/// # Panics
+/// Panics if a seed fails. The message has the output of the first such seed, its last faults, changes of access and
+/// failed calls, and the command that repeats it.
+#[track_caller]
+#[expect(clippy::print_stdout, reason = "the test harness captures the output")]
+pub fn simulate(seeds: u64, test: impl AsyncFnOnce() + Send + 'static) {
+    let (call, settings) = (
+        CALLS.replace(CALLS.get() + 1).to_string(),
+        Builder::from_env(),
+    );
+    match env::var(CALL) {
+        Ok(wanted) if wanted == call => run_here(settings, test),
+        Ok(_) => return,
+        Err(_) => {}
+    }
+    let thread = thread::current();
+    let name = thread.name().filter(|name| *name != "main");
+    let name = name.expect("call `simulate` on the thread of a #[test] function");
+    let number = |variable| env::var(variable).ok()?.parse::<u64>().ok();
+    let first = number(SEED);
+    let count = number("MADSIM_TEST_NUM").unwrap_or(first.map_or(seeds, |_| 1));
+    assert!(count > 0, "a test needs at least one seed");
+    let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
+    let jobs = number("MADSIM_TEST_JOBS").unwrap_or(cores).clamp(1, count);
+    let runs = run_batch(first.unwrap_or(1), count, jobs, |seed| {
+        let run = || {
+            run_process(name, &call, seed)
+                .unwrap_or_else(|error| Err(format!("cannot start the test: {error}")))
+        };
+        let output = run()?;
+        match settings.check.then(run) {
+            Some(Ok(again) | Err(again)) if again != output => {
+                Err(format!("{output}but a second run differs:\n{again}"))
+            }
+            _ => Ok(output),
+        }
+    });
+    if let Some((seed, Err(output))) = runs.iter().find(|(_, run)| run.is_err()) {
+        let command = repeat_command(name, *seed);
+        panic!("{output}\nseed {seed} failed. To repeat it:\n{command}");
+    }
+    print!("{}", String::from_iter(runs.into_values().flatten()));
+}
+
+/// The output of a seed, as an error if the seed has failed.
+type RunResult = Result<String, String>;
+
+/// Runs seeds in ascending order until one fails. So the lowest failing seed does not depend on `jobs`.
+fn run_batch(
+    first: u64,
+    count: u64,
+    jobs: u64,
+    run: impl Fn(u64) -> RunResult + Sync,
+) -> BTreeMap<u64, RunResult> {
+    let _cores = (jobs > 1).then(|| CORES.lock().unwrap_or_else(PoisonError::into_inner));
+    let (started, has_failed) = (AtomicU64::new(0), AtomicBool::new(false));
+    let work = || {
+        let mut runs = Vec::new();
+        while !has_failed.load(Ordering::Relaxed)
+            && let offset = started.fetch_add(1, Ordering::Relaxed)
+            && offset < count
+        {
+            let seed = first.wrapping_add(offset);
+            let result = run(seed);
+            has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+            runs.push((seed, result));
+        }
+        runs
+    };
+    thread::scope(|scope| {
+        let workers = Vec::from_iter((0..jobs).map(|_| scope.spawn(work)));
+        let runs = workers.into_iter().map(|worker| worker.join());
+        runs.flat_map(|runs| runs.expect("a worker only waits for processes"))
+            .collect()
+    })
+}
+
+fn run_process(name: &str, call: &str, seed: u64) -> io::Result<RunResult> {
+    let (mut reader, writer) = io::pipe()?;
+    let mut process = Command::new(env::current_exe()?)
+        .args([
+            name,
+            "--exact",
+            "--include-ignored",
+            "--nocapture",
+            "--quiet",
+        ])
+        .env(CALL, call)
+        .env(SEED, seed.to_string())
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .spawn()?;
+    let mut output = Vec::new();
+    reader.read_to_end(&mut output)?;
+    let output = String::from_utf8_lossy(&output).replacen("\nrunning 1 test\n", "", 1);
+    let status = process.wait()?;
+    Ok(match status.code() {
+        Some(PASSED) => Ok(output),
+        Some(1) => Err(output),
+        _ => Err(format!(
+            "{output}the process did not finish the simulation ({status})\n"
+        )),
+    })
+}
+
+/// Runs one seed, and ends the process.
+fn run_here(settings: Builder, test: impl AsyncFnOnce() + Send + 'static) -> ! {
+    syscall_shim::install();
+    // The subscriber's hash tables would affect the run if its thread created them.
+    let log = env::var("RUST_LOG").ok().map(|directives| log(&directives));
+    let simulation = thread::spawn(move || {
+        let _log = log.as_ref().map(tracing::dispatcher::set_default);
+        let mut runtime = Runtime::with_seed_and_config(settings.seed, settings.config);
+        runtime.set_time_limit(settings.time_limit.unwrap_or(TIME_LIMIT));
+        runtime.set_allow_system_thread(settings.allow_system_thread);
+        let time = runtime.block_on(async { madsim::time::TimeHandle::current() });
+        let node = runtime.create_node().name("test").ip(TEST_ADDRESS.into());
+        let task = node
+            .build()
+            .spawn(async { tokio::task::spawn_local(async { test().await }).await });
+        let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(task)));
+        let (seed, seconds) = (settings.seed, time.elapsed().as_secs_f64());
+        let _ = io::Write::flush(&mut io::stdout());
+        if let Ok(Ok(Ok(()))) = result {
+            eprintln!("seed {seed} passed at {seconds:.9} s");
+            std::process::exit(PASSED);
+        }
+        let report = timeline::take_report();
+        eprintln!(
+            "\nThe last faults and changes of access, and (indented) calls:\n{report}{seconds:9.3} s  the test fails"
+        );
+        std::process::exit(1)
+    });
+    let _: thread::Result<()> = simulation.join();
+    std::process::exit(1)
+}
+
+fn log(directives: &str) -> tracing::Dispatch {
+    let targets = directives.parse::<Targets>();
+    let mut targets = targets.unwrap_or_else(|error| panic!("invalid RUST_LOG: {error}"));
+    // A longer target takes precedence, so only a directive for the whole crate must be kept from being replaced.
+    for noisy in ["h2", "hyper"] {
+        if targets.iter().all(|(target, _)| target != noisy) {
+            targets = targets.with_target(noisy, LevelFilter::OFF);
+        }
+    }
+    // madsim's spans name the node of each line.
+    if !targets.would_enable("madsim", &Level::ERROR) {
+        targets = targets.with_target("madsim", Level::ERROR);
+    }
+    logging::subscriber(targets, BoxMakeWriter::new(io::stderr))
+}
