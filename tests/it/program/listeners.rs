@@ -3,7 +3,7 @@
 
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, free_port, run_to_exit};
-use crate::tls::certificates::{TLS_DIR, tls_flags};
+use crate::tls::certificates::{TLS_DIR, client_tls_flags, tls_flags};
 use crate::transport::http::client::curl;
 use crate::transport::http::http_request;
 use gatehouse::platform::bind;
@@ -11,10 +11,6 @@ use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::path::Path;
 use std::time::Duration;
-
-fn certificate_flags() -> Vec<String> {
-    tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")))
-}
 
 /// Runs `curl` with the CA and a client certificate.
 fn curl_with_certificate(arguments: &[&str]) -> String {
@@ -52,7 +48,10 @@ fn members_and_clients_connect_over_unix_sockets() {
         for (at, member) in cluster.members.iter_mut().enumerate() {
             let clients = format!("{},{}", client(at), url(10 + at));
             member.flags.extend(url_flags(&clients, &url(at)));
-            member.flags.extend(certificate_flags());
+            if scheme == "unixs" {
+                let certificate = format!("{TLS_DIR}/member.crt");
+                member.flags.extend(tls_flags(Path::new(&certificate)));
+            }
             member.set_initial_cluster("new", &all);
             member.start();
         }
@@ -135,7 +134,7 @@ fn every_kind_of_plain_listener_beside_a_ca_file_gets_a_warning() {
     let directory = cluster.directory().display().to_string();
     let member = &mut cluster.members[0];
     let (secure, http) = (member.address(), format!("127.0.0.1:{}", free_port()));
-    member.flags.extend(certificate_flags());
+    member.flags.extend(client_tls_flags());
     let urls = [
         format!("--listen-client-urls=https://{secure},unix://{directory}/grpc"),
         format!("--listen-client-http-urls=http://{http},unix://{directory}/http"),
@@ -157,7 +156,7 @@ fn one_port_serves_http_and_https() {
     let mut cluster = GatehouseCluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
     let address = member.address();
-    member.flags.extend(certificate_flags());
+    member.flags.extend(client_tls_flags());
     let urls = format!("--listen-client-urls=http://{address},https://{address}");
     start(member, &[urls]);
     assert!(member.log().contains("a listener without TLS accepts"));
@@ -177,8 +176,12 @@ fn metrics_may_use_https_while_clients_use_http() {
     let mut cluster = GatehouseCluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
     let metrics = format!("https://127.0.0.1:{}", free_port());
-    member.flags.extend(certificate_flags());
-    start(member, &[format!("--listen-metrics-urls={metrics}")]);
+    let flags = [
+        format!("--listen-metrics-urls={metrics}"),
+        format!("--cert-file={TLS_DIR}/member.crt"),
+        format!("--key-file={TLS_DIR}/member.key"),
+    ];
+    start(member, &flags);
     let page = curl_with_certificate(&[&format!("{metrics}/metrics")]);
     assert!(page.contains("etcd_server_has_leader 1"), "{page}");
     let etcdctl = EtcdctlRunner::anonymous(&member.address());

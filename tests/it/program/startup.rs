@@ -163,6 +163,7 @@ fn member_restarted_after_clean_stop_serves_its_last_state_without_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members[1].kill();
     assert!(cluster.members[0].terminate().success());
+    (cluster.members[0].flags).push("--max-staleness=off".to_owned());
     cluster.members[0].start();
     let address = cluster.members[0].address();
     wait_until_live(&address);

@@ -27,6 +27,13 @@ pub(crate) fn tls_flags(certificate: &Path) -> Vec<String> {
     all.split(' ').map(ToOwned::to_owned).collect()
 }
 
+/// Returns the flags for a member that has TLS only for its clients.
+pub(crate) fn client_tls_flags() -> Vec<String> {
+    let mut flags = tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")));
+    flags.retain(|flag| !flag.starts_with("--peer-"));
+    flags
+}
+
 fn start_tls_cluster(size: usize, certificate: &Path) -> GatehouseCluster {
     GatehouseCluster::start_tls(size, &tls_flags(certificate))
 }

@@ -6,7 +6,7 @@ use crate::pki::{LOOPBACK, P256, TestCertificateAuthority, wait_for_log};
 use std::fs;
 use std::io::Read as _;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, UNIX_EPOCH};
 
 const CLOSED: &str = "closed a connection whose certificate is no longer valid";
 
@@ -83,8 +83,8 @@ fn connection_of_a_client_closes_when_its_certificate_ends() {
         &[&format!("--client-crl-file={}", pki.path("crl"))],
     );
     let url = cluster.client_urls();
-    let end = SystemTime::now() + Duration::from_secs(8);
-    let end = x509_cert::der::DateTime::from_system_time(end).unwrap();
+    let end = UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(8);
+    let end = x509_cert::der::DateTime::from_unix_duration(end).unwrap();
     let end = end.to_string().replace(['-', ':', 'T'], "");
     pki.issue_with("brief", "brief", "", &format!("-enddate {end}"));
     let mut brief = Watcher::open(&pki, &url, "brief", "--http2");

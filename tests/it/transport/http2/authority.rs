@@ -10,8 +10,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::{GatehouseCluster, free_port};
 use crate::rng::Rng;
-use crate::tls::certificates::{TLS_DIR, tls_flags};
-use std::path::Path;
+use crate::tls::certificates::client_tls_flags;
 
 const REQUESTS_PER_CONNECTION: u32 = 30;
 
@@ -171,9 +170,7 @@ fn grpc_calls_with_any_authority_are_served_on_every_kind_of_listener() {
         format!("unix://{}/client", cluster.directory().display()),
     ];
     let member = &mut cluster.members[0];
-    member
-        .flags
-        .extend(tls_flags(Path::new(&format!("{TLS_DIR}/member.crt"))));
+    member.flags.extend(client_tls_flags());
     member
         .flags
         .push(format!("--listen-client-urls={}", urls.join(",")));
