@@ -59,6 +59,24 @@ pub enum MemberError {
         /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
+    /// So many voters belong to another history that this member cannot have a quorum.
+    #[error(
+        "the data of this member belongs to another history than that of {}: one side was restored from a backup or \
+         started without data, and the other has data from before that, or from another backup. No data has been \
+         exchanged. If the others have the right data, move this member's data directory away, and replace the member. \
+         If this member has the right data, stop the others, and restore them from its backup, or start this member with \
+         --force-new-cluster. See docs/recovery.md",
+        format_members(others)
+    )]
+    OtherHistory {
+        /// Ids of those voters.
+        others: Vec<u64>,
+    },
+    /// The member has `--force-new-cluster`, but no data.
+    #[error(
+        "--force-new-cluster found no data to recover: correct --data-dir, or remove the flag to start without data"
+    )]
+    NothingToRecover,
     /// The member has no data. Before it may start, it must ask its peers whether it has run before, or for its ids if it
     /// joins their cluster. If it has run, then it is not new but has lost its data.
     #[error("this member has no data; its peers must first confirm that it has never run before")]

@@ -6,7 +6,7 @@ use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
 use super::proposal::{Proposal, ProposalOutcome, WritePermits};
 use super::shared::SharedNodeState;
-use super::startup::{StartupCatchUpTracker, has_final_auth_revision};
+use super::startup::{StartupCatchUpTracker, is_restore_complete};
 use super::versions::{needs_newer_cluster, required_cluster_version};
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
@@ -17,9 +17,7 @@ use crate::observer::Observer;
 use crate::planted::{Bug, planted};
 use crate::platform::{BackgroundPool, WatchChannelReceiver};
 use crate::preemption;
-use crate::state::{
-    Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, Version,
-};
+use crate::state::{Alarm, AlarmChange, Caller, Command, MemberOp, Op, State, Version};
 use crate::storage::BackupStream;
 use crate::wire::entry;
 use bytes::Bytes;
@@ -242,7 +240,7 @@ impl Node {
         } else {
             began
         });
-        if has_final_auth_revision(&view) {
+        if is_restore_complete(&view) {
             self.inner.startup.finish();
         }
         Ok(view)
@@ -273,7 +271,10 @@ impl Node {
     /// stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
         let startup = &self.inner.startup;
-        if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
+        if !startup.is_finished()
+            && startup.is_undisputed.get()
+            && startup.has_replayed(&self.view(), self.config())
+        {
             startup.finish();
         }
         startup.is_finished()
@@ -285,13 +286,16 @@ impl Node {
     /// Returns the errors of [`Node::barrier`].
     pub(crate) async fn wait_until_caught_up(&self, deadline: Instant) -> Result<(), NodeError> {
         let startup = &self.inner.startup;
-        let replayed = self.wait_for_view(|view| startup.has_replayed(view, self.config()));
+        let replayed = async {
+            (self.wait_for_view(|view| startup.has_replayed(view, self.config()))).await?;
+            startup.is_undisputed.wait_for(|it| *it).await.map(drop)
+        };
         tokio::select! {
             biased;
-            view = replayed => view.ok_or(NodeError::Stopped)?,
-            view = self.barrier(deadline) => view?,
+            replayed = replayed => replayed.ok_or(NodeError::Stopped)?,
+            view = self.barrier(deadline) => drop(view?),
         };
-        let revised = timeout_at(deadline, self.wait_for_view(has_final_auth_revision)).await;
+        let revised = timeout_at(deadline, self.wait_for_view(is_restore_complete)).await;
         let view = revised.ok_or(NodeError::Timeout)?;
         view.ok_or(NodeError::Stopped)?;
         startup.finish();
@@ -413,36 +417,6 @@ impl Node {
             Ok(false) => Err(NodeError::NotDefragmented),
             Err(_) => Err(NodeError::Stopped),
         }
-    }
-
-    /// Announces this member to the cluster. The method first waits until the member has caught up with a quorum. It
-    /// then proposes a log entry with the member's name and client URLs, unless the replicated state already contains
-    /// both.
-    ///
-    /// # Errors
-    /// Returns the errors of [`Node::barrier`] and [`Node::propose`].
-    pub async fn introduce(&self, deadline: Instant) -> Result<(), NodeError> {
-        let view = self.barrier(deadline).await?;
-        let config = self.config();
-        let id = config.member_id;
-        let own = MemberPublish {
-            id,
-            name: config.name.clone(),
-            client_urls: config.advertise_client.clone(),
-        };
-        let is_known = view.state.member(id).is_some_and(|known| {
-            (&known.name, &known.client_urls) == (&own.name, &own.client_urls)
-        });
-        // A restored cluster serves no client until it has applied a command.
-        if !is_known || view.state.is_newly_restored() {
-            let command = Command {
-                request_id: self.next_request_id(),
-                caller: Caller::INTERNAL,
-                op: Op::Member(MemberOp::Publish(own)),
-            };
-            self.propose(command, deadline).await?;
-        }
-        Ok(())
     }
 
     /// Proposes `command` to raft, and waits until this member has applied it. If this member is not the leader, the

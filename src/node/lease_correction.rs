@@ -6,6 +6,7 @@
 use super::ReadView;
 use super::lease::SharedLeaseDeadlines;
 use super::lease::report::DeadlineReport;
+use super::peer::histories::PeerHistories;
 use super::peer::timeouts::PeerTimeouts;
 use super::shared::SharedNodeState;
 use crate::config::Config;
@@ -28,6 +29,7 @@ pub(super) struct DeadlineCorrector {
     deadlines: Arc<SharedLeaseDeadlines>,
     peer_tls: Option<ClientTls>,
     metrics: Arc<MemberMetrics>,
+    histories: Arc<PeerHistories>,
     queries: Semaphore,
     /// Number of queries that have got an accurate deadline without running into their timeout.
     successes: AtomicU64,
@@ -39,6 +41,7 @@ impl DeadlineCorrector {
             deadlines: Arc::clone(&common.lease_clock),
             peer_tls: common.peer_tls.clone(),
             metrics: Arc::clone(&common.metrics),
+            histories: Arc::clone(&common.histories),
             queries: Semaphore::new(QUERIES_MAX),
             successes: AtomicU64::new(0),
         }
@@ -134,6 +137,7 @@ impl DeadlineCorrector {
         let cluster_id = config.cluster_id;
         let mut request = tonic::Request::new(DigestRequest { cluster_id, index });
         query.attach(request.metadata_mut());
+        self.histories.attach(request.metadata_mut());
         let channel = PeerTimeouts::new(config).channel(addresses, self.peer_tls.clone());
         let response = PeerClient::new(channel).digest(request).await?;
         let report = DeadlineReport::read(response.metadata());

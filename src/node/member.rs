@@ -150,8 +150,15 @@ impl RunningMember {
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
-        let (storage, loaded, commits) =
-            prepare_store(&mut config, options, tls, &disk, observer.as_ref(), &audit).await?;
+        let (storage, loaded, commits) = prepare_store(
+            &mut config,
+            options,
+            tls,
+            (&disk, &clock),
+            observer.as_ref(),
+            &audit,
+        )
+        .await?;
         let own = options.version_config.version;
         let cluster = loaded.image.meta.cluster_version();
         if own < cluster {
@@ -161,7 +168,11 @@ impl RunningMember {
         observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
         let raft = start_raft(&config, &storage, &loaded, boot_nonce)?;
-        let log = LogAtStart::read(&storage, raft.raft.raft_log.committed, loaded.last_index)?;
+        let log = LogAtStart::read(
+            &storage,
+            (applied, raft.raft.raft_log.committed),
+            loaded.last_index,
+        )?;
         let (events, queue) = mpsc::channel(EVENTS_WAITING_MAX);
         let state = restore(&storage, loaded.image, loaded.created)?;
         if state.is_removed(config.member_id) {
@@ -171,7 +182,15 @@ impl RunningMember {
         let (view, views) = watched(Arc::clone(&first));
         let (defragments, swept_revision) = (watched(false).0, watched(0).0);
         let progress = (defragments.watched(), swept_revision.watched());
-        let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, progress, tls);
+        let common = SharedNodeState::new(
+            &config,
+            own,
+            (first, &log),
+            boot_nonce,
+            &clock,
+            progress,
+            tls,
+        );
         let mut peers = PeerTransport::new(&config, tls.cloned(), events.clone(), &clock, &common);
         peers.connect_at_start(&config, &state);
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
@@ -201,6 +220,7 @@ impl RunningMember {
             token_keeper: token_keeper(&config, &common),
             lease_keeper: lease_keeper(&config, options, loaded.last_index, &common),
             version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
+            histories: Arc::clone(&common.histories),
             watches: Arc::clone(&common.watches),
             auth_changes: Arc::clone(&common.auth_changes),
             queue,
@@ -218,7 +238,8 @@ impl RunningMember {
             deferred: DeferredEventLoopWork::default(),
         };
         let peers = PeerService::new(&config, views.clone(), &common, events.clone(), log);
-        let startup = StartupCatchUpTracker::new(loaded.last_index);
+        let startup =
+            StartupCatchUpTracker::new(loaded.last_index, common.histories.is_undisputed());
         let node = Node::new(config, observer, events, views, statuses, common, startup);
         Ok(RunningMember {
             comparison: CorruptionChecker::new(node.clone(), peer_tls),
@@ -314,26 +335,22 @@ async fn prepare_store(
     config: &mut Config,
     options: StartOptions,
     tls: Option<&ClientTls>,
-    disk: &Disk,
+    (disk, clock): (&Disk, &Clock),
     observer: &dyn Observer,
     audit: &AuditLog,
 ) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
-    let mut existing = None;
-    if options.force_new_cluster {
+    let (version_config, is_unknown) = (options.version_config, options.is_unknown);
+    let (storage, loaded, commits) = match options.force_new_cluster {
         // Do not check that the store belongs to the configured member. For the recovery, the store may have been moved
         // to a machine with another name and address.
-        existing = match open_as((0, 0), (&[], Version::OLDEST), false, disk).await {
+        true => match open_as((0, 0), (&[], Version::OLDEST), false, disk).await {
             Err(MemberError::Open {
                 cause: StorageError::Unclaimed,
                 ..
-            }) => None,
-            opened => Some(opened?),
-        };
-    }
-    let (version_config, is_unknown) = (options.version_config, options.is_unknown);
-    let (storage, loaded, commits) = match existing {
-        Some(opened) => opened,
-        None => {
+            }) => return Err(MemberError::NothingToRecover),
+            opened => opened?,
+        },
+        false => {
             open_or_create_store(config, version_config, tls.is_some(), disk, is_unknown).await?
         }
     };
@@ -347,6 +364,7 @@ async fn prepare_store(
                 ..own.unwrap_or_default()
             },
             version: version_config.version,
+            now: clock.wall(),
             observer,
             audit,
         }

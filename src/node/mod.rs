@@ -20,6 +20,7 @@ mod event_loop;
 mod failure;
 mod freshness;
 mod handle;
+mod introduction;
 mod join;
 mod leadership;
 mod lease;

@@ -7,8 +7,9 @@ use crate::audit::AuditLog;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, random_u64};
-use crate::state::{MemberRecord, ResponseUse, State, Version};
+use crate::state::{MemberRecord, ResponseUse, State, Version, revision_floor};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage};
+use std::time::SystemTime;
 
 /// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
@@ -33,6 +34,7 @@ pub(super) struct ForceNewClusterInputs<'a> {
     pub(super) configured: MemberRecord,
     /// Gatehouse version of this member.
     pub(super) version: Version,
+    pub(super) now: SystemTime,
     pub(super) observer: &'a dyn Observer,
     pub(super) audit: &'a AuditLog,
 }
@@ -45,7 +47,7 @@ pub(super) struct ForceNewClusterInputs<'a> {
 /// members would keep running as a second cluster.
 ///
 /// # Errors
-/// Returns an error if the disk fails or the log cannot be applied.
+/// Returns an error if the member has no data, the disk fails or the log cannot be applied.
 pub(super) async fn apply_flag(
     forced: Option<ForceNewClusterInputs<'_>>,
     (storage, commits, disk): (&Storage, &DatabaseCommitCounter, &Disk),
@@ -54,20 +56,16 @@ pub(super) async fn apply_flag(
     let number = match (forced, storage.is_forced()?) {
         (None, false) => return Ok(loaded),
         (None, true) => blocking(|| storage.set_forced(false))?,
+        // A joining member has no members in its store until it has received a snapshot.
+        (Some(_), _) if loaded.last_index == 0 || loaded.image.members.is_empty() => {
+            return Err(MemberError::NothingToRecover);
+        }
         (Some(_), true) => {
             tracing::warn!(
                 "--force-new-cluster is ignored, because it was also set at the previous start: remove the flag; to \
                  force another new cluster, first start the member once without the flag"
             );
             return Ok(loaded);
-        }
-        // A joining member has no members in its store until it has received a snapshot.
-        (Some(_), false) if loaded.created || loaded.image.members.is_empty() => {
-            tracing::warn!(
-                "--force-new-cluster has no effect, because this member has no data; to recover a cluster, stop the \
-                 member and check --data-dir"
-            );
-            blocking(|| storage.set_forced(true))?
         }
         (Some(forced), false) => {
             loaded = force_new_cluster(forced, storage, loaded).await?;
@@ -111,7 +109,8 @@ async fn force_new_cluster(
     state.apply(last_index + 1, term, None, &storage.reader()?)?;
     warn_if_moved(state.member(id), &forced.configured, id);
     let step = REVISION_STEP_MIN + random_u64() % REVISION_STEP_SPREAD;
-    let (meta, writes) = state.force_new_cluster(id, forced.configured, step);
+    let (meta, writes) =
+        state.force_new_cluster(id, forced.configured, step, revision_floor(forced.now));
     assert!(
         meta.applied_index > last_index,
         "the forced change must have a log index of its own"

@@ -4,6 +4,8 @@ use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::digests::StateHashHistory;
 use super::freshness::LastBarrier;
 use super::lease::SharedLeaseDeadlines;
+use super::peer::histories::PeerHistories;
+use super::peer::log_at_start::LogAtStart;
 use super::proposal::RequestIdGenerator;
 use super::token::ages::EntryAges;
 use super::token::uses::RecentlyUsedTokens;
@@ -22,6 +24,7 @@ pub(super) struct SharedNodeState {
     pub(super) request_ids: Arc<RequestIdGenerator>,
     pub(super) token_uses: Arc<RecentlyUsedTokens>,
     pub(super) entry_ages: Arc<EntryAges>,
+    pub(super) histories: Arc<PeerHistories>,
     pub(super) last_barrier: Arc<LastBarrier>,
     pub(super) clock: Clock,
     pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
@@ -45,11 +48,11 @@ pub(super) struct SharedNodeState {
 
 impl SharedNodeState {
     /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
-    /// state at startup. `boot_nonce` is a random number that is chosen each time the member starts.
+    /// state at startup, and `log` what follows it. `boot_nonce` is a random number that is chosen each time the member starts.
     pub(super) fn new(
         config: &Config,
         version: Version,
-        first: Arc<ReadView>,
+        (first, log): (Arc<ReadView>, &LogAtStart),
         boot_nonce: u64,
         clock: &Clock,
         (defragments, swept_revision): (WatchChannelReceiver<bool>, WatchChannelReceiver<i64>),
@@ -59,6 +62,11 @@ impl SharedNodeState {
         SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
+            histories: Arc::new(PeerHistories::new(
+                (config.member_id, !config.advertise_client.is_empty()),
+                state,
+                log.published.keys().copied(),
+            )),
             entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl)),
             last_barrier: Arc::new(LastBarrier::new(clock.clone())),
             clock: clock.clone(),

@@ -5,14 +5,16 @@
 //! so the member waits until one of these holds:
 //!
 //! - It has applied the whole log that it started with. It cannot have applied more than that before the restart,
-//!   because only entries that are synced to disk are applied.
+//!   because only entries that are synced to disk are applied. It must also have dialled every voter once, and found none
+//!   with another history.
 //! - It has completed a ReadIndex and applied up to it. This is the only option for a member that has never caught up.
 //!
-//! A restored cluster must also have applied its first command, which invalidates the JWTs of earlier clusters.
+//! A restored cluster must also have invalidated the JWTs of earlier clusters, and skipped their revisions.
 
 use super::ReadView;
 use crate::config::Config;
 use crate::planted::{Bug, planted};
+use crate::platform::WatchChannelReceiver;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Tracks whether a member that has just started has caught up with the cluster far enough to serve requests from its
@@ -22,16 +24,21 @@ pub(super) struct StartupCatchUpTracker {
     /// data.
     log_end: u64,
     has_caught_up: AtomicBool,
+    pub(super) is_undisputed: WatchChannelReceiver<bool>,
 }
 
 impl StartupCatchUpTracker {
-    pub(super) fn new(log_end: u64) -> StartupCatchUpTracker {
+    pub(super) fn new(
+        log_end: u64,
+        is_undisputed: WatchChannelReceiver<bool>,
+    ) -> StartupCatchUpTracker {
         let planted_skips_wait = match log_end {
             0 => planted(Bug::ServesWhileStartingB),
             _ => planted(Bug::ServesWhileStartingA),
         };
         StartupCatchUpTracker {
             log_end,
+            is_undisputed,
             has_caught_up: AtomicBool::new(planted_skips_wait),
         }
     }
@@ -46,7 +53,7 @@ impl StartupCatchUpTracker {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Whether a restarted member may serve requests without first making a ReadIndex request.
+    /// Whether a restarted member whose history is undisputed may serve requests without first making a ReadIndex request.
     ///
     /// Two conditions must hold in `view`, a snapshot of the member's state. First, the member has applied every entry
     /// that was in its log at startup. Second, the member has caught up with the cluster at least once in the past.
@@ -54,13 +61,15 @@ impl StartupCatchUpTracker {
         self.log_end > 0
             && view.applied_index() >= self.log_end
             && has_published(view, config)
-            && has_final_auth_revision(view)
+            && is_restore_complete(view)
     }
 }
 
-/// Whether the state is not that of a restored cluster before its first command (see `state/incarnation.rs`).
-pub(super) fn has_final_auth_revision(view: &ReadView) -> bool {
-    !view.state.is_newly_restored() || planted(Bug::RestoreServesEarly)
+/// Whether the state is not that of a restored cluster before its first commands (see `state/incarnation.rs` and
+/// `state/revision_skip.rs`).
+pub(super) fn is_restore_complete(view: &ReadView) -> bool {
+    !(view.state.is_newly_restored() || view.state.skips_revisions())
+        || planted(Bug::RestoreServesEarly)
 }
 
 /// Whether this member's name and client URLs appear in the replicated state.

@@ -58,7 +58,7 @@ pub struct InternalRaftRequest {
     pub header: ::core::option::Option<RequestHeader>,
     #[prost(
         oneof = "internal_raft_request::Op",
-        tags = "4, 5, 6, 7, 8, 9, 11, 1000, 1011, 1012, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1300, 2000, 2001, 2002, 2003, 2010, 2020"
+        tags = "4, 5, 6, 7, 8, 9, 11, 1000, 1011, 1012, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204, 1300, 2000, 2001, 2002, 2003, 2010, 2020, 2030"
     )]
     pub op: ::core::option::Option<internal_raft_request::Op>,
 }
@@ -125,6 +125,9 @@ pub mod internal_raft_request {
         Member(super::InternalMemberRequest),
         #[prost(message, tag = "2020")]
         V2(super::InternalV2Request),
+        /// lowest revision at which a restored cluster may continue
+        #[prost(int64, tag = "2030")]
+        SkipRevisions(i64),
     }
 }
 /// An operation on the v2 state. The v2 API has its own users, so the entry's header is anonymous or internal.
@@ -442,6 +445,32 @@ pub struct Meta {
     /// one bit for each active maintenance role; 0 below cluster version 0.5
     #[prost(uint32, tag = "11")]
     pub maintenance_roles: u32,
+    /// unset in the data of releases before 0.9.0
+    #[prost(message, optional, tag = "12")]
+    pub history: ::core::option::Option<History>,
+    /// whether a restored cluster has yet to skip the revisions that clients may have seen
+    #[prost(bool, tag = "13")]
+    pub skips_revisions: bool,
+}
+/// The history to which a member's data belongs; see `src/state/history.rs`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct History {
+    #[prost(fixed64, tag = "1")]
+    pub origin: u64,
+    #[prost(oneof = "history::Id", tags = "2, 3, 4")]
+    pub id: ::core::option::Option<history::Id>,
+}
+/// Nested message and enum types in `History`.
+pub mod history {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Id {
+        #[prost(bool, tag = "2")]
+        Joining(bool),
+        #[prost(bool, tag = "3")]
+        Pending(bool),
+        #[prost(fixed64, tag = "4")]
+        Drawn(u64),
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UserRecord {
@@ -625,6 +654,9 @@ pub struct RaftFrame {
     pub sender: u64,
     #[prost(string, tag = "4")]
     pub sender_url: ::prost::alloc::string::String,
+    /// set if that of the sender has changed since the last frame, or since the stream was opened
+    #[prost(message, optional, tag = "5")]
+    pub history: ::core::option::Option<History>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForwardRequest {

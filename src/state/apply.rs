@@ -1,12 +1,15 @@
 //! The state transition, [`State::apply`]. It checks the caller's permissions against the state just before the log
 //! entry, executes the entry, and adds the outcome to the digest (the running hash that members compare). A rejected
-//! entry changes only the applied index and the digest, unless it is the first after a restore (see `incarnation.rs`).
+//! entry changes only the applied index and the digest, unless it is the first of a new or restored cluster (see
+//! `history.rs` and `incarnation.rs`).
 
 use super::auth_requirement::RpcAuthorisationRequirement;
 use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
 use super::effects::ApplyEffects;
 use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
-use super::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource, State, digest, kv, v2};
+use super::{
+    KvReadRejectionOrFailure, KvValueReadError, KvValueSource, State, Version, digest, kv, v2,
+};
 use crate::planted::{Bug, planted};
 
 /// Whether a caller at this member waits for the result of a log entry.
@@ -105,6 +108,8 @@ impl State {
         if std::mem::take(&mut self.is_newly_restored) {
             self.auth.begin_incarnation(request_id);
         }
+        let is_upgrade = matches!(op, Op::ClusterVersion(version) if version >= Version::V0_6);
+        self.history.apply(request_id, is_upgrade);
         // Check permissions before the operation's own validation.
         if !planted_skips_check(&op, &caller) {
             self.permit(&caller, &op)?;
@@ -163,6 +168,11 @@ impl State {
             }
             Op::TokenRefresh(tokens) => auth.token_refresh(index, &tokens, effects),
             Op::TokenExpire(tokens) => auth.token_expire(&tokens, effects),
+            Op::SkipRevisions(floor) => {
+                if std::mem::take(&mut self.skips_revisions) {
+                    self.kv.skip_revisions(floor);
+                }
+            }
             Op::V2(command) => return Ok(self.execute_v2(*command, effects)),
             Op::ClusterVersion(version) => {
                 self.version = self.version.max(version);
@@ -216,12 +226,13 @@ impl State {
                 });
             }
             // Only the cluster may propose these, even while auth is disabled. They control the expiry of tokens and
-            // leases, a member's client URLs and the cluster version.
+            // leases, a member's client URLs, the cluster version and the revision after a restore.
             Op::TokenRefresh(_)
             | Op::TokenExpire(_)
             | Op::LeaseExpire(..)
             | Op::LeaseCheckpoint(_)
             | Op::ClusterVersion(_)
+            | Op::SkipRevisions(_)
             | Op::Member(MemberOp::Publish(_)) => {
                 return match caller.identity {
                     CallerIdentity::Internal => Ok(()),

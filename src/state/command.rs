@@ -181,6 +181,8 @@ pub enum Op {
     /// Raises the cluster version to one that all members support. The version never decreases. Clients cannot request
     /// this operation.
     ClusterVersion(Version),
+    /// Lets a restored cluster continue at this revision or above, once. Clients cannot request this operation.
+    SkipRevisions(i64),
 }
 
 /// A key and a range end as sent by the client. An empty end selects the single key, and an end of one zero byte

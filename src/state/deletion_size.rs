@@ -36,6 +36,7 @@ impl State {
             | Op::RoleRevokePermission(..)
             | Op::TokenRefresh(_)
             | Op::TokenExpire(_)
+            | Op::SkipRevisions(_)
             | Op::ClusterVersion(_) => 0,
         };
         keys.min(limit)

@@ -30,7 +30,7 @@ impl State {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());
         }
-        if revision > 0 && revision < self.kv.compact_revision {
+        if revision > 0 && self.kv.is_gone(revision) {
             return Err(ApplyError::Compacted.into());
         }
         let last = if revision > 0 {

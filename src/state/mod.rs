@@ -21,6 +21,7 @@ mod deletion_size;
 mod digest;
 mod effects;
 mod fingerprint;
+mod history;
 mod incarnation;
 mod key_permissions;
 mod key_range;
@@ -34,6 +35,7 @@ mod outcome;
 mod password;
 mod record;
 mod recovery;
+mod revision_skip;
 pub mod v2;
 mod values;
 mod version;
@@ -45,6 +47,7 @@ pub(crate) use apply::ResponseUse;
 pub(crate) use auth::{merge_role_rows, role_row};
 pub use auth_requirement::{CALLS, CallerPrivilegeLevel, RpcAuthorisationRequirement};
 pub use command::*;
+pub use history::{ClusterHistory, HistoryId};
 pub(crate) use key_range::{KeyRange, KeyUpperBound};
 pub(crate) use kv::CompactionSweep;
 pub use maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
@@ -52,6 +55,7 @@ pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
+pub(crate) use revision_skip::{SKIP_MIN, is_skip_end, revision_floor};
 pub use values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 pub use version::{ParseVersionError, Version};
 
@@ -73,6 +77,8 @@ pub struct State {
     digest: u64,
     version: Version,
     is_newly_restored: bool,
+    skips_revisions: bool,
+    history: ClusterHistory,
     auth: AuthStore,
     kv: KvIndex,
     members: MemberTable,
@@ -112,6 +118,8 @@ impl State {
             digest: meta.digest,
             version: meta.cluster_version(),
             is_newly_restored: meta.version == Version::RESTORED,
+            skips_revisions: meta.skips_revisions,
+            history: meta.history,
             auth: AuthStore::restore(&meta, users, roles, tokens),
             kv: KvIndex::restore(
                 meta.kv_revision,
@@ -183,6 +191,7 @@ impl State {
                 "the cluster version",
                 self.meta().version != other.meta().version,
             ),
+            ("the history's id", self.history != other.history),
             ("keys or leases", self.kv != other.kv),
             ("members or alarms", self.members != other.members),
             ("the v2 store", self.v2 != other.v2),
@@ -202,6 +211,8 @@ impl State {
             kv_revision: self.kv.revision,
             compact_revision: self.kv.compact_revision,
             digest: self.digest,
+            history: self.history,
+            skips_revisions: self.skips_revisions,
             version: match self.is_newly_restored {
                 true => Version::RESTORED,
                 false => self.version,
@@ -559,11 +570,6 @@ impl State {
 
     pub(crate) fn has_simple_tokens(&self) -> bool {
         self.auth.has_simple_tokens()
-    }
-
-    /// Whether the next command is the first since a restore, and so changes the auth revision.
-    pub(crate) fn is_newly_restored(&self) -> bool {
-        self.is_newly_restored
     }
 
     /// Returns the simple tokens whose last refresh was at or before log index `index`. These tokens are candidates for

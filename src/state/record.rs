@@ -1,6 +1,7 @@
 //! The record types that the store persists, and the complete stored state.
 
 use super::command::{Alarm, Permission, SimpleTokenId};
+use super::history::{ClusterHistory, HistoryId};
 use super::incarnation::RESTORE_STEP;
 use super::maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 use super::name::{RoleName, UserName};
@@ -169,13 +170,19 @@ pub struct StateMeta {
     /// The maintenance roles, such as `gatehouse:backup`, that currently allow their holders to call maintenance RPCs.
     /// A role is in this set if it exists and was created at cluster version 0.5 or later.
     pub maintenance_roles: MaintenanceRoleSet,
+    /// The history to which this state belongs.
+    pub history: ClusterHistory,
+    /// Whether the cluster was restored, and has yet to skip the revisions that clients may have seen.
+    pub skips_revisions: bool,
 }
 
 impl StateMeta {
     /// Returns the cluster version that is in force. The members of a restored cluster determine it again, so it starts
-    /// as low as the maintenance roles allow: earlier releases would reject the calls that these roles permit.
+    /// as low as the restored data allows: earlier releases cannot skip revisions, and would reject the calls that the
+    /// maintenance roles permit.
     pub(crate) fn cluster_version(&self) -> Version {
         match self.version {
+            Version::RESTORED if self.skips_revisions => Version::V0_6,
             Version::RESTORED if self.maintenance_roles.is_empty() => Version::OLDEST,
             Version::RESTORED => MaintenanceRole::SINCE,
             version => version,
@@ -186,13 +193,18 @@ impl StateMeta {
     /// credentials:
     /// - A credential issued after the backup was taken must not work in the restored cluster.
     /// - A credential issued before the backup was taken may have been revoked since.
-    pub(crate) fn restored(self) -> StateMeta {
+    pub(crate) fn restored(self, skips_revisions: bool) -> StateMeta {
         let auth_revision = self.auth_revision.saturating_add(RESTORE_STEP);
         StateMeta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
             version: Version::RESTORED,
+            history: ClusterHistory {
+                origin: (self.digest ^ u64::from(skips_revisions)).max(1),
+                id: HistoryId::Pending,
+            },
+            skips_revisions,
             ..self
         }
     }
@@ -212,6 +224,8 @@ impl Default for StateMeta {
             digest: 0,
             version: Version::OLDEST,
             maintenance_roles: MaintenanceRoleSet::default(),
+            history: ClusterHistory::default(),
+            skips_revisions: false,
         }
     }
 }

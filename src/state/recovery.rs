@@ -1,13 +1,34 @@
-//! Computes the change to the replicated state for `--force-new-cluster`, which makes one member the only member of a
-//! new cluster.
+//! The state of a recovered cluster: the change for `--force-new-cluster`, which makes one member the only member of a
+//! new cluster, and what a restored cluster has yet to do.
 
 use super::State;
+use super::history::ClusterHistory;
 use super::outcome::StoreWrite;
 use super::record::{MemberRecord, MemberRole, StateMeta};
+use super::revision_skip::skip_end;
 use crate::planted::{Bug, planted};
 
 impl State {
-    /// Computes the new metadata and the store writes for `--force-new-cluster`. They make three changes:
+    pub(crate) fn history(&self) -> ClusterHistory {
+        self.history
+    }
+
+    /// Whether the next command is the first since a restore, and so changes the auth revision.
+    pub(crate) fn is_newly_restored(&self) -> bool {
+        self.is_newly_restored
+    }
+
+    /// Whether the cluster was restored, and has not applied `Op::SkipRevisions` yet.
+    pub(crate) fn skips_revisions(&self) -> bool {
+        self.skips_revisions
+    }
+
+    /// If a recovery has skipped `revision`, returns the revision at which the cluster continued.
+    pub(crate) fn end_of_skip(&self, revision: i64) -> Option<i64> {
+        self.kv.skips.end_of(revision)
+    }
+
+    /// Computes the new metadata and the store writes for `--force-new-cluster`. They make these changes:
     ///
     /// - All members except `survivor` are removed, and `survivor` becomes a voter.
     /// - The survivor gets the name in `configured`, which comes from its command-line flags. At its next start, it
@@ -15,6 +36,7 @@ impl State {
     ///   removed from the cluster.
     /// - All auth tokens become invalid, because the survivor may have missed log entries that revoked them. Simple
     ///   tokens are deleted. JWTs are invalidated by adding `revision_step` to the auth revision.
+    /// - The key-value revision skips to `revision_floor` or above.
     ///
     /// `revision_step` must exceed the number of auth changes that the survivor has missed. Otherwise a JWT that the
     /// former cluster issued after those changes could stay valid.
@@ -23,6 +45,7 @@ impl State {
         survivor: u64,
         configured: MemberRecord,
         revision_step: u64,
+        revision_floor: i64,
     ) -> (StateMeta, Vec<StoreWrite>) {
         let removed = MemberRecord {
             role: MemberRole::Removed,
@@ -38,7 +61,10 @@ impl State {
             ..self.member(survivor).cloned().unwrap_or(configured)
         };
         writes.push(StoreWrite::Member(survivor, own));
-        let before = self.meta();
+        let before = StateMeta {
+            kv_revision: skip_end(self.kv.revision, revision_floor),
+            ..self.meta()
+        };
         if planted(Bug::RecoveryKeepsTokensA) {
             return (before, writes);
         }

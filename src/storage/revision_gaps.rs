@@ -1,13 +1,14 @@
 //! Detects missing revisions in a stored key history.
 
 use super::StorageError;
-use crate::state::{KvRevision, PersistedStateRecords};
+use crate::state::{KvRevision, PersistedStateRecords, is_skip_end};
 
 /// Highest plausible revision. A restored cluster starts at 2^62 at most, and cannot count from there to this value.
 const REVISION_MAX: i64 = 3 << 61;
 
 /// Checks that the stored key history has no gaps. Every revision above the compacted revision and up to the current
-/// revision must have at least one change. The changes within a revision must have the sub-revisions 0, 1, 2 and so on.
+/// revision must have at least one change, unless a recovery has skipped it.
+/// The changes within a revision must have the sub-revisions 0, 1, 2 and so on.
 /// No change may be newer than the current revision.
 pub(super) fn check_history(image: &PersistedStateRecords) -> Result<(), StorageError> {
     let mut revisions = RevisionGapChecker::after(image.meta.compact_revision)?;
@@ -63,7 +64,8 @@ impl RevisionGapChecker {
             main: expected.main + 1,
             sub: 0,
         };
-        if at != expected && (at != next || expected.sub == 0) {
+        let follows_skip = at.sub == 0 && at > expected && is_skip_end(at.main - 1);
+        if at != expected && (at != next || expected.sub == 0) && !follows_skip {
             return Err(StorageError::corrupt(format!(
                 "the key history has a gap: expected revision {} (sub-revision {}), found {} (sub-revision {})",
                 expected.main, expected.sub, at.main, at.sub
@@ -82,7 +84,7 @@ impl RevisionGapChecker {
     /// Returns [`StorageError::Corrupt`] if they end at another revision.
     pub(super) fn check_end(&self, current: i64) -> Result<(), StorageError> {
         let last = self.newest();
-        if last != current {
+        if last != current && !(last < current && is_skip_end(current)) {
             return Err(StorageError::corrupt(format!(
                 "the current revision is {current}, but the stored changes end at revision {last}"
             )));

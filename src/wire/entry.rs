@@ -255,6 +255,7 @@ fn op_to_pb(op: &Op) -> PbOp {
             tokens: tokens.iter().map(due_token_to_pb).collect(),
         }),
         Op::V2(command) => PbOp::V2(command_to_pb(command)),
+        Op::SkipRevisions(floor) => PbOp::SkipRevisions(*floor),
         Op::ClusterVersion(version) => PbOp::ClusterVersionSet(pb::ClusterVersionSetRequest {
             ver: version.to_string(),
         }),
@@ -332,6 +333,7 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryDecodeError> {
                 || malformed("the entry has an unknown or invalid operation of the v2 API");
             Op::V2(Box::new(command.ok_or_else(unknown)?))
         }
+        PbOp::SkipRevisions(floor) => Op::SkipRevisions(floor),
         PbOp::ClusterVersionSet(set) => {
             let version = set.ver.parse();
             Op::ClusterVersion(

@@ -3,6 +3,7 @@
 
 pub(crate) mod entry;
 pub(crate) mod entry_version;
+mod history;
 mod member;
 mod permission;
 pub(crate) mod request;
@@ -12,6 +13,7 @@ mod v2;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use history::{history_from_pb, history_to_pb};
 pub(crate) use member::{alarm_from_pb, alarm_to_pb, member_record_to_pb};
 pub(crate) use permission::{permission_from_pb, permission_to_pb};
 pub(crate) use v2::{row_from_bytes, row_to_bytes};

@@ -140,6 +140,7 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(role, permission)| Op::RoleGrantPermission(role, permission)),
         (role(), raw_range()).prop_map(|(role, range)| Op::RoleRevokePermission(role, range)),
         vec(token_key(), 0..4).prop_map(Op::TokenRefresh),
+        any::<i64>().prop_map(Op::SkipRevisions),
         any::<(u16, u16)>()
             .prop_map(|(major, minor)| Op::ClusterVersion(Version::new(major, minor))),
         vec((token_key(), any::<u64>()), 0..4).prop_map(Op::TokenExpire),

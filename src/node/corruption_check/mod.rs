@@ -198,6 +198,7 @@ impl CorruptionChecker {
         });
         let timeouts = PeerTimeouts::new(config);
         request.set_timeout(timeouts.first_response);
+        self.node.shared().histories.attach(request.metadata_mut());
         let mut client = PeerClient::new(timeouts.channel(addresses, self.peer_tls.clone()));
         let answer = client.digest(request).await.ok()?.into_inner();
         answer.known.then_some(answer.digest)

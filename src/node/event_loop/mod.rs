@@ -24,6 +24,7 @@ use super::log::RaftLogStore;
 use super::peer::PeerTransport;
 use super::peer::background_heartbeats::{BackgroundHeartbeats, follower_busy_time};
 use super::peer::guard;
+use super::peer::histories::PeerHistories;
 use super::proposal::ProposalTracker;
 use super::snapshot::inbox::SnapshotInbox;
 use super::ticker::RaftTicker;
@@ -56,6 +57,7 @@ pub(super) struct EventLoop {
     pub(super) token_keeper: TokenLifetimeManager,
     pub(super) lease_keeper: LeaseExpirer,
     pub(super) version_keeper: ClusterVersionUpgrader,
+    pub(super) histories: Arc<PeerHistories>,
     pub(super) watches: Arc<OpenWatches>,
     pub(super) auth_changes: Arc<AuthChangeSubscribers>,
     pub(super) queue: mpsc::Receiver<EventLoopInput>,
@@ -454,6 +456,10 @@ impl EventLoop {
     async fn publish(&mut self, results: AppliedBatchResults) -> Result<(), MemberError> {
         if !results.applied {
             return Ok(());
+        }
+        let state = &self.applier.state;
+        if self.histories.applied(state, results.members_changed) && !results.installed {
+            self.applier.sync_store().await?;
         }
         let term = self.raft.raft.term;
         self.publish_sole_member_index();

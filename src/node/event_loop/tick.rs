@@ -38,6 +38,9 @@ impl EventLoop {
         self.raft.tick();
         self.peers.tick();
         self.stop_if_removed()?;
+        if let Some(others) = self.histories.outvoted_by(&self.applier.state) {
+            return Err(MemberError::OtherHistory { others });
+        }
         self.probe_peers_if_idle();
         self.tick_snapshots()?;
         self.proposals.prune(self.peers.election_ticks());
@@ -64,7 +67,7 @@ impl EventLoop {
         }
         let state = &self.applier.state;
         let others = || self.peers.lowest_version(state.members().map(|(id, _)| id));
-        if let Some(proposal) = self.version_keeper.tick(state, others) {
+        if let Some(proposal) = self.version_keeper.tick(state, &self.histories, others) {
             // No version check is needed: all members have just reported that they support the new version.
             self.proposals.add(proposal);
         }

@@ -8,6 +8,7 @@
 use super::{fetch_members, lost_data_message, other_initial_members};
 use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
 use crate::node::failure::MemberError;
+use crate::node::peer::histories::history_of;
 use crate::node::peer::service::cluster_mismatch_message;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::etcdserverpb as rpc;
@@ -36,7 +37,7 @@ const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 /// called with an empty string.
 ///
 /// # Errors
-/// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before.
+/// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before, or was restored from a backup.
 pub async fn confirm_first_start(
     config: &Config,
     version_config: RollingUpgradeConfig,
@@ -59,12 +60,9 @@ pub async fn confirm_first_start(
         let answers = silent.into_iter().zip(answers);
         silent = Vec::new();
         for (other, answer) in answers {
-            match answer.and_then(|known| has_run_before(&known, config)) {
-                Ok(true) => {
-                    let reason = lost_data_message(config.member_id);
-                    return Err(MemberError::CannotJoin { reason });
-                }
-                Ok(false) => missing = missing.saturating_sub(1),
+            match answer.and_then(|known| obstacle(&known, other, config)) {
+                Ok(Some(reason)) => return Err(MemberError::CannotJoin { reason }),
+                Ok(None) => missing = missing.saturating_sub(1),
                 Err(reason) => {
                     reasons.push(format!("{}: {reason}", other.name));
                     silent.push(other);
@@ -95,10 +93,14 @@ pub async fn confirm_first_start(
     }
 }
 
-/// Returns whether the member list that a peer has sent, `answer`, shows that this member has run before. A member
-/// publishes its client URLs when it starts. This member has therefore run before if the list contains client URLs for
-/// it.
-fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
+/// Returns the reason why this member must not start without data, if the `answer` of `peer` has one. A member publishes
+/// its client URLs when it starts, so it has run before if the list contains client URLs for it.
+fn obstacle(
+    answer: &Response<MembersResponse>,
+    peer: &ConfigMember,
+    config: &Config,
+) -> Result<Option<String>, String> {
+    let (is_restored, answer) = (history_of(answer.metadata()).origin != 0, answer.get_ref());
     if answer.cluster_id != config.cluster_id {
         return Err(cluster_mismatch_message(
             config.cluster_id,
@@ -107,7 +109,15 @@ fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, Str
     }
     let has_run =
         |member: &rpc::Member| member.id == config.member_id && !member.client_ur_ls.is_empty();
-    Ok(answer.members.iter().any(has_run))
+    Ok(match answer.members.iter().any(has_run) {
+        true => Some(lost_data_message(config.member_id)),
+        false => is_restored.then(|| {
+            format!(
+                "{} was restored from a backup, and this member has no data: restore it from the same backup",
+                peer.name
+            )
+        }),
+    })
 }
 
 /// Returns the router that serves the peer port before this member's first start. During that time, the member is

@@ -14,6 +14,7 @@ use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
 use crate::platform::{ClientTls, REPLACE, address_in};
 use crate::state::Version;
 use tokio::time::Instant;
+use tonic::Response;
 
 /// The reason for an address that answers gRPC calls, but lacks the peer protocol.
 const NOT_A_PEER: &str = "this is not the peer address of a Gatehouse member. If it is one of etcd: Gatehouse and etcd \
@@ -45,7 +46,7 @@ pub(crate) async fn fetch_ids(
         for other in &others {
             match fetch_members(other, version, PeerTimeouts::new(config), tls)
                 .await
-                .and_then(|response| find_own_ids(&response, &own))
+                .and_then(|response| find_own_ids(response.get_ref(), &own))
             {
                 Ok((cluster_id, member_id)) => {
                     (config.cluster_id, config.member_id) = (cluster_id, member_id);
@@ -86,18 +87,17 @@ async fn fetch_members(
     version: Version,
     timeouts: PeerTimeouts,
     tls: Option<&ClientTls>,
-) -> Result<MembersResponse, String> {
+) -> Result<Response<MembersResponse>, String> {
     let addresses = member.peer_addresses().map(str::to_owned).collect();
     let mut client = PeerClient::new(timeouts.channel(addresses, tls.cloned()));
     let mut request = tonic::Request::new(MembersRequest {});
     request.set_timeout(timeouts.first_response);
     handshake::attach_version(version, request.metadata_mut());
     let answer = client.members(request).await;
-    let answer = answer.map_err(|status| match status.code() {
+    answer.map_err(|status| match status.code() {
         tonic::Code::Unimplemented => NOT_A_PEER.to_owned(),
         _ => status.message().to_owned(),
-    })?;
-    Ok(answer.into_inner())
+    })
 }
 
 /// Finds the cluster id and this member's id in the member list that a peer has returned, and returns them in that

@@ -1,6 +1,7 @@
 //! Forwards proposals to the leader, in batches, as separate RPCs on the main connection.
 
 use super::PeerTransport;
+use super::histories::attach_history;
 use crate::message_hooks::{self, MessageDeliveryDecision, RaftMessageRpcId, RaftMessageSummary};
 use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
@@ -65,6 +66,7 @@ impl PeerTransport {
         let mut client = PeerClient::new(channel.clone());
         let events = self.events.clone();
         let (cluster_id, member_id) = (self.cluster_id, self.member_id);
+        let history = self.histories.own();
         let fate = message_hooks::fate(self.member_id, leader);
         let message_id = message_hooks::sent(fate, || RaftMessageSummary {
             from: self.member_id,
@@ -90,7 +92,8 @@ impl PeerTransport {
                 MessageDeliveryDecision::Lost => return fail(),
                 MessageDeliveryDecision::Late(delay) => tokio::time::sleep(delay).await,
             }
-            let request = request(cluster_id, member_id, term, &proposals);
+            let mut request = request(cluster_id, member_id, term, &proposals);
+            attach_history(history, request.metadata_mut());
             let appended: Vec<ProposalAppendOutcome> = match client.propose(request).await {
                 Ok(response) => {
                     let entries = response.into_inner().entries;

@@ -8,6 +8,7 @@ pub(in crate::node) mod background_heartbeats;
 mod connection_log;
 mod forward;
 pub(in crate::node) mod guard;
+pub(in crate::node) mod histories;
 mod lane;
 pub(in crate::node) mod log_at_start;
 mod message_info;
@@ -28,9 +29,10 @@ use crate::planted::{Bug, planted};
 use crate::platform::{
     Channel, ClientTls, Clock, WatchChannelSender, address_in, addresses_in, watched,
 };
-use crate::state::{MemberRecord, State, Version};
+use crate::state::{ClusterHistory, MemberRecord, State, Version};
 use crate::tuning;
 use background_heartbeats::{BackgroundHeartbeats, SendQueue, heartbeat};
+use histories::PeerHistories;
 use lane::MainOrHeartbeatConnection;
 use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
@@ -64,6 +66,7 @@ pub(in crate::node) struct PeerTransport {
     /// The cluster version (the newest version that all members support), encoded as a number.
     cluster_version: Arc<AtomicU32>,
     entry_ages: Arc<EntryAges>,
+    histories: Arc<PeerHistories>,
 }
 
 struct PeerConnectionState {
@@ -123,6 +126,7 @@ impl PeerTransport {
             version: common.version,
             cluster_version: Arc::default(),
             entry_ages: Arc::clone(&common.entry_ages),
+            histories: Arc::clone(&common.histories),
         }
     }
 
@@ -299,6 +303,8 @@ impl PeerTransport {
             peer_version: Arc::clone(&version),
             cluster_version: Arc::clone(&self.cluster_version),
             entry_ages: Arc::clone(&self.entry_ages),
+            histories: Arc::clone(&self.histories),
+            sent_history: ClusterHistory::default(),
         };
         tokio::spawn(stream.run());
         PeerOutbox {
@@ -497,6 +503,7 @@ impl PeerTransport {
         let transfer = SnapshotTransfer {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
+            history: self.histories.own(),
             channel: link.main.channel.clone(),
             message: encode(message),
             offer,

@@ -1,6 +1,7 @@
 //! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
 //! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
+use super::histories::{PeerHistories, history_of};
 use super::lane::MainOrHeartbeatConnection;
 use super::log_at_start::LogAtStart;
 use super::timeouts::PeerTimeouts;
@@ -25,8 +26,8 @@ use crate::pb::gatehousepb::{
 };
 use crate::planted::{Bug, planted};
 use crate::platform::{SingleTimerSleep, WatchChannelReceiver};
-use crate::state::{MemberRecord, Version};
-use crate::wire::{entry, member_record_to_pb};
+use crate::state::{ClusterHistory, MemberRecord, Version};
+use crate::wire::{entry, history_from_pb, member_record_to_pb};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
@@ -75,6 +76,7 @@ struct PeerServiceInner {
     digests: Arc<StateHashHistory>,
     leases: Arc<SharedLeaseDeadlines>,
     entry_ages: Arc<EntryAges>,
+    histories: Arc<PeerHistories>,
     events: mpsc::Sender<EventLoopInput>,
     metrics: Arc<MemberMetrics>,
     version: Version,
@@ -98,6 +100,7 @@ impl PeerService {
                 digests: Arc::clone(&common.digests),
                 leases: Arc::clone(&common.lease_clock),
                 entry_ages: Arc::clone(&common.entry_ages),
+                histories: Arc::clone(&common.histories),
                 events,
                 metrics: Arc::clone(&common.metrics),
                 version: common.version,
@@ -122,8 +125,13 @@ impl Peer for PeerService {
         request: Request<Streaming<RaftFrame>>,
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
-        member.check_version(request.metadata())?;
         let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
+        let history = history_of(request.metadata());
+        member.histories.check_stream(sender, history)?;
+        (member.check_version(request.metadata())).map_err(|mut rejection| {
+            member.histories.attach(rejection.metadata_mut());
+            rejection
+        })?;
         let lane = MainOrHeartbeatConnection::of_stream(request.metadata());
         let mut frames = request.into_inner();
         // Dropping the sender ends the response stream.
@@ -131,7 +139,7 @@ impl Peer for PeerService {
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
-                result = member.receive(&mut frames, lane.unwrap_or(MainOrHeartbeatConnection::Main)) => result,
+                result = member.receive(&mut frames, history, lane.unwrap_or(MainOrHeartbeatConnection::Main)) => result,
                 result = member.send_keepalive_frames(&response_sender, sender), if lane.is_some() => result,
             };
             if let Err(reason) = result {
@@ -146,6 +154,7 @@ impl Peer for PeerService {
             response.metadata_mut(),
         );
         self.member.entry_ages.attach(response.metadata_mut());
+        self.member.histories.attach(response.metadata_mut());
         Ok(response)
     }
 
@@ -153,6 +162,7 @@ impl Peer for PeerService {
         &self,
         request: Request<ForwardRequest>,
     ) -> Result<Response<ForwardResponse>, Status> {
+        self.member.histories.check_request(request.metadata())?;
         let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
         if let Some(id) = sender.filter(|_| !planted(Bug::RemovedMemberProposes)) {
             self.member.check_sender(id)?;
@@ -191,6 +201,7 @@ impl Peer for PeerService {
         &self,
         request: Request<SnapshotPart>,
     ) -> Result<Response<SnapshotProgress>, Status> {
+        self.member.histories.check_request(request.metadata())?;
         let part = request.into_inner();
         self.member.check_cluster(part.cluster_id)?;
         self.member.check_sender(part.sender)?;
@@ -239,16 +250,19 @@ impl Peer for PeerService {
             }
             member
         });
-        Ok(Response::new(MembersResponse {
+        let mut response = Response::new(MembersResponse {
             cluster_id: self.member.cluster_id,
             members: members.collect(),
-        }))
+        });
+        self.member.histories.attach(response.metadata_mut());
+        Ok(response)
     }
 
     async fn digest(
         &self,
         request: Request<DigestRequest>,
     ) -> Result<Response<DigestResponse>, Status> {
+        self.member.histories.check_request(request.metadata())?;
         let DigestRequest { cluster_id, index } = *request.get_ref();
         self.member.check_cluster(cluster_id)?;
         self.member.check_has_peers()?;
@@ -381,14 +395,17 @@ impl PeerServiceInner {
     }
 
     /// Passes the raft messages that arrive on the stream `frames` to the event loop, until the peer ends the stream.
-    /// Each frame is a batch of raft messages.
+    /// Each frame is a batch of raft messages. `history` is the one with which the peer opened the stream.
     async fn receive(
         &self,
         frames: &mut Streaming<RaftFrame>,
+        mut history: ClusterHistory,
         lane: MainOrHeartbeatConnection,
     ) -> Result<(), Status> {
         let (mut sender, mut stream, mut is_established) = (None, None, false);
         while let Some(frame) = frames.message().await? {
+            history = frame.history.map_or(history, history_from_pb);
+            self.histories.check_frame(frame.sender, history)?;
             // Skip the cluster id check for a removed sender. A member that `--force-new-cluster` removed still uses
             // the former cluster id. It must get the error that reports its removal, not a cluster id mismatch.
             if !self.view.get().state.is_removed(frame.sender) {

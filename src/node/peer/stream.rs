@@ -1,6 +1,7 @@
 //! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
 use super::connection_log::{PeerConnectionLogger, error_chain};
+use super::histories::{OTHER_HISTORY, PeerHistories, attach_history};
 use super::lane::MainOrHeartbeatConnection;
 use super::service::{SENDER_REMOVED_MESSAGE, cluster_mismatch_message};
 use super::timeouts::PeerTimeouts;
@@ -13,8 +14,9 @@ use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, WatchChannelReceiver, timing_bytes};
-use crate::state::Version;
+use crate::state::{ClusterHistory, Version};
 use crate::tuning;
+use crate::wire::history_to_pb;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
@@ -24,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 /// Maximum number of frames (batches of raft messages) that may wait to be written to the connection. The limit is
 /// small on purpose. On a slow connection, further messages then pile up in the send queue for the peer, and the member
@@ -60,6 +62,9 @@ pub(super) struct PeerStreamSender {
     pub(super) peer_version: Arc<AtomicU32>,
     pub(super) cluster_version: Arc<AtomicU32>,
     pub(super) entry_ages: Arc<EntryAges>,
+    pub(super) histories: Arc<PeerHistories>,
+    /// The history of this member that the open stream has named last.
+    pub(super) sent_history: ClusterHistory,
 }
 
 impl PeerStreamSender {
@@ -120,7 +125,7 @@ impl PeerStreamSender {
     }
 
     /// Opens a stream to the peer. On failure, returns a description of the cause.
-    async fn open(&self) -> Result<(mpsc::Sender<RaftFrame>, Streaming<RaftFrame>), String> {
+    async fn open(&mut self) -> Result<(mpsc::Sender<RaftFrame>, Streaming<RaftFrame>), String> {
         let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
         let mut client = PeerClient::new(self.channel.clone());
         let mut request = Request::new(ReceiverStream::new(outgoing));
@@ -129,8 +134,16 @@ impl PeerStreamSender {
         if self.timeouts.counts_progress {
             self.lane.announce(request.metadata_mut());
         }
-        let opening = client.raft(request);
-        match tokio::time::timeout(self.timeouts.first_response, opening).await {
+        let dial = self.histories.begin_dial(self.peer_id);
+        self.sent_history = dial.own;
+        attach_history(dial.own, request.metadata_mut());
+        let opened = tokio::time::timeout(self.timeouts.first_response, client.raft(request)).await;
+        let response = opened.as_ref().ok();
+        let response = response.map(|it| it.as_ref().map(Response::metadata));
+        if self.histories.end_dial(&dial, response) {
+            return Err(OTHER_HISTORY.to_owned());
+        }
+        match opened {
             Ok(Ok(response)) => {
                 let version = handshake::version_of(response.metadata());
                 let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
@@ -179,11 +192,14 @@ impl PeerStreamSender {
                 first = self.mailbox.recv() => self.batch(first?),
                 () = self.probe.notified() => Vec::new(),
             };
+            let own = self.histories.own();
+            let has_changed = std::mem::replace(&mut self.sent_history, own) != own;
             let frame = RaftFrame {
                 cluster_id: self.cluster_id,
                 messages,
                 sender: self.member_id,
                 sender_url: self.own_url.get(),
+                history: has_changed.then(|| history_to_pb(own)),
             };
             let messages = frame.messages.len();
             let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();

@@ -35,7 +35,19 @@ impl InternalProposer {
     /// values: a handle with which the caller can poll the proposal's status, and the proposal itself, which the caller
     /// must submit to the event loop.
     pub(in crate::node) fn begin(&self, op: Op) -> (InternalProposalHandle, Proposal) {
-        let request_id = self.request_ids.next();
+        self.begin_as(self.request_ids.next(), op)
+    }
+
+    /// Like [`InternalProposer::begin`], with the id that `choose` returns for a new one, if it returns any.
+    pub(in crate::node) fn begin_with_id(
+        &self,
+        choose: impl FnOnce(u64) -> Option<u64>,
+        op: Op,
+    ) -> Option<(InternalProposalHandle, Proposal)> {
+        Some(self.begin_as(choose(self.request_ids.next())?, op))
+    }
+
+    fn begin_as(&self, request_id: u64, op: Op) -> (InternalProposalHandle, Proposal) {
         let entry = entry::encode(&Command {
             request_id,
             caller: Caller::INTERNAL,

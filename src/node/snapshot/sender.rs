@@ -3,10 +3,12 @@
 //! one.
 
 use crate::metrics::PeerMetrics;
+use crate::node::peer::histories::attach_history;
 use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, blocking};
+use crate::state::ClusterHistory;
 use crate::window::{self, ServerDelayPoint};
 use bytes::Bytes;
 use prost::Message as _;
@@ -35,6 +37,7 @@ pub(in crate::node) enum SnapshotTransferError {
 pub(in crate::node) struct SnapshotTransfer {
     pub(in crate::node) cluster_id: u64,
     pub(in crate::node) member_id: u64,
+    pub(in crate::node) history: ClusterHistory,
     pub(in crate::node) channel: Channel,
     /// Raft's `MsgSnapshot`, encoded.
     pub(in crate::node) message: Bytes,
@@ -97,7 +100,9 @@ impl SnapshotTransfer {
         let bytes = part.encoded_len() as u64;
         // A part has no deadline, because the connection itself fails if no data moves.
         let mut client = PeerClient::new(self.channel.clone());
-        let progress = client.snapshot(part).await?.into_inner();
+        let mut request = tonic::Request::new(part);
+        attach_history(self.history, request.metadata_mut());
+        let progress = client.snapshot(request).await?.into_inner();
         self.metrics.sent.add(bytes);
         Ok(progress)
     }

@@ -1,6 +1,7 @@
 //! Raises the cluster version, on the leader, as soon as every member supports a higher one.
 
 use crate::config::Config;
+use crate::node::peer::histories::PeerHistories;
 use crate::node::proposal::internal::{
     InternalProposalHandle, InternalProposalStatus, InternalProposer,
 };
@@ -46,6 +47,7 @@ impl ClusterVersionUpgrader {
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,
+        histories: &PeerHistories,
         others: impl FnOnce() -> Option<Version>,
     ) -> Option<Proposal> {
         if self.leader_term.is_none() || state.version() >= self.own {
@@ -60,8 +62,13 @@ impl ClusterVersionUpgrader {
         {
             return None;
         }
+        let request_id = |fresh| match lowest >= Version::V0_6 {
+            true => histories.upgrade_request_id(state, fresh),
+            false => Some(fresh),
+        };
+        let op = Op::ClusterVersion(lowest);
+        let (pending, proposal) = self.proposer.begin_with_id(request_id, op)?;
         tracing::info!(from = %state.version(), to = %lowest, "raising the cluster version: all members support a higher one");
-        let (pending, proposal) = self.proposer.begin(Op::ClusterVersion(lowest));
         self.raising = Some(pending);
         Some(proposal)
     }

@@ -4,6 +4,7 @@
 use super::super::command::KeyAndRangeEnd;
 use super::super::lease::LeaseTable;
 use super::super::record::{KvRecord, KvRevision};
+use super::super::revision_skip::{RevisionSkips, skip_end};
 use super::bulk_deleted::BulkDeletedVersions;
 use super::tree::KeyTree;
 use super::version::{KeyVersion, LatestKeyVersion, LiveKeyMetadata, SupersededKeyVersion};
@@ -41,6 +42,7 @@ pub(in crate::state) struct KvIndex {
     pub(in crate::state) revision: i64,
     /// Revisions below this one have been compacted. It is -1 before the first compaction.
     pub(in crate::state) compact_revision: i64,
+    pub(in crate::state) skips: RevisionSkips,
     /// Live leases, with the keys attached to them.
     pub(in crate::state) leases: LeaseTable,
     /// The latest version of every key, including tombstones.
@@ -82,6 +84,11 @@ impl KvIndex {
         let mut index = KvIndex {
             revision,
             compact_revision,
+            skips: RevisionSkips::find(
+                compact_revision,
+                records.keys().map(|at| at.main),
+                revision,
+            ),
             leases,
             newest: KeyTree::default(),
             older: OrdMap::new(),
@@ -116,6 +123,18 @@ impl KvIndex {
         });
         index.newest = KeyTree::from_sorted(newest);
         index
+    }
+
+    /// Continues at `floor` or above, far beyond the current revision.
+    pub(in crate::state) fn skip_revisions(&mut self, floor: i64) {
+        let end = skip_end(self.revision, floor);
+        self.skips.add(self.compact_revision, self.revision, end);
+        self.revision = end;
+    }
+
+    /// Whether `revision` has been compacted, or a recovery has skipped it.
+    pub(in crate::state) fn is_gone(&self, revision: i64) -> bool {
+        revision < self.compact_revision || self.skips.end_of(revision).is_some()
     }
 
     pub(in crate::state) fn key_count(&self) -> usize {

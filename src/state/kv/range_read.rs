@@ -24,7 +24,7 @@ pub(in crate::state) fn read_range(
         ReadRevision::Revision(revision) if revision > kv.revision => {
             Err(ApplyError::FutureRevision.into())
         }
-        ReadRevision::Revision(revision) if revision < kv.compact_revision => {
+        ReadRevision::Revision(revision) if kv.is_gone(revision) => {
             Err(ApplyError::Compacted.into())
         }
         read @ (ReadRevision::Revision(_) | ReadRevision::Newest) => {
@@ -43,7 +43,7 @@ pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyErr
     match range.revision {
         0 => Ok(()),
         revision if revision > kv.revision => Err(ApplyError::FutureRevision),
-        revision if revision < kv.compact_revision => Err(ApplyError::Compacted),
+        revision if kv.is_gone(revision) => Err(ApplyError::Compacted),
         _ => Ok(()),
     }
 }

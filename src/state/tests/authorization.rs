@@ -154,6 +154,7 @@ fn privileged_operations_are_denied_to_unprivileged_callers() {
         Op::LeaseExpire(7, 1),
         Op::LeaseCheckpoint(Vec::new()),
         Op::ClusterVersion(Version::CURRENT),
+        Op::SkipRevisions(0),
         Op::Member(MemberOp::Publish(MemberPublish::default())),
     ];
     let denied = Err(ApplyError::PermissionDenied);

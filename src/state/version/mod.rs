@@ -32,7 +32,8 @@ impl Version {
     /// `--strict-reconfig-check=false` takes effect, and a compaction does not change the result of HashKV.
     pub const V0_5: Version = Version::new(0, 5);
 
-    /// Gatehouse 0.9. Its changes are listed in `docs/running.md`.
+    /// Gatehouse 0.9. From this version on, every cluster has a [`HistoryId`](super::HistoryId), and a restored one can
+    /// skip revisions.
     pub const V0_6: Version = Version::new(0, 6);
 
     /// The newest version that this build supports. A release raises it only if members must agree on a change.

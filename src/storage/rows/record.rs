@@ -7,7 +7,10 @@ use crate::state::{
     Permission, RoleName, SimpleTokenId, StateMeta, TokenRecord, UserName, UserRecord, Version,
 };
 use crate::storage::StorageError;
-use crate::wire::{alarm_from_pb, alarm_to_pb, permission_from_pb, permission_to_pb};
+use crate::wire::{
+    alarm_from_pb, alarm_to_pb, history_from_pb, history_to_pb, permission_from_pb,
+    permission_to_pb,
+};
 use bytes::Bytes;
 use prost::Message as _;
 use protobuf::Message as _;
@@ -29,6 +32,8 @@ pub(in crate::storage) fn encode_meta(meta: &StateMeta) -> Vec<u8> {
         digest,
         version,
         maintenance_roles,
+        history,
+        skips_revisions,
     } = *meta;
     pb::Meta {
         applied_index,
@@ -42,6 +47,8 @@ pub(in crate::storage) fn encode_meta(meta: &StateMeta) -> Vec<u8> {
         digest,
         cluster_version: version.number(),
         maintenance_roles: maintenance_roles.bits(),
+        history: Some(history_to_pb(history)),
+        skips_revisions,
     }
     .encode_to_vec()
 }
@@ -59,6 +66,8 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<StateMeta, StorageEr
         digest,
         cluster_version,
         maintenance_roles,
+        history,
+        skips_revisions,
     } = pb::Meta::decode(row).map_err(|e| decode_error("the state row", &e))?;
     Ok(StateMeta {
         applied_index,
@@ -72,6 +81,8 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<StateMeta, StorageEr
         digest,
         version: Version::from_number(cluster_version),
         maintenance_roles: MaintenanceRoleSet::from_bits(maintenance_roles),
+        history: history_from_pb(history.unwrap_or_default()),
+        skips_revisions,
     })
 }
 

@@ -38,7 +38,7 @@ impl Storage {
             let rows: Vec<EncodedSnapshotRow> = members.iter().map(member_row).collect();
             tables.stage(&rows)
         })?;
-        let mut restored = None;
+        let (mut restored, skips_revisions) = (None, backup.skips_revisions);
         read_ahead(
             || backup.rows().transpose(),
             |rows| {
@@ -47,8 +47,8 @@ impl Storage {
                     .iter_mut()
                     .filter(|row| row.table == SnapshotRowTable::State)
                 {
-                    let meta =
-                        decode_meta(verify_checksum(META, &STATE_KEY, &row.value)?)?.restored();
+                    let meta = decode_meta(verify_checksum(META, &STATE_KEY, &row.value)?)?
+                        .restored(skips_revisions);
                     row.value = append_checksum(META, &STATE_KEY, encode_meta(&meta)).into();
                     restored = Some(meta);
                 }

@@ -19,7 +19,7 @@ use super::version::{encode_version, size_of_version, size_once_stored};
 use super::{StorageError, StoreOpenOrCreateOptions, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{StateMeta, StoreWrite, Version};
+use crate::state::{ClusterHistory, HistoryId, StateMeta, StoreWrite, Version};
 use crate::tuning;
 use crate::wire::row_to_bytes;
 use raft::eraftpb::{Entry, HardState};
@@ -260,8 +260,13 @@ impl<'t> TransactionTables<'t> {
         self.put_number(STORE_ID_KEY, identity.new_store_id)?;
         self.put_number(FIRST_INDEX_KEY, 1)?;
         self.put_hard_state(&HardState::default())?;
+        let id = match identity.members {
+            [] => HistoryId::Joining,
+            _ => HistoryId::Pending,
+        };
         self.put_state(&StateMeta {
             version: identity.version,
+            history: ClusterHistory { origin: 0, id },
             ..StateMeta::default()
         })?;
         // Opening a table for writing creates it, and readers rely on these tables existing.

@@ -98,4 +98,5 @@ pub(super) const FIELD_VERSIONS: &[(Version, &str, &str)] = &[
     (V0_2, "V2Texts", "texts=1"),
     (V0_2, "V2Put", "V2_PUT_CREATE=0 V2_PUT_UPDATE=1 V2_PUT_DELETE=2"),
     (V0_2, "V2User", "password_hash=1 password_index=2 roles=3:V2Texts"),
+    (Version::V0_6, "InternalRaftRequest", "skip_revisions=2030"),
 ];

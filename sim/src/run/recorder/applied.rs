@@ -103,6 +103,7 @@ fn op_name(command: &Command) -> &'static str {
         state::Op::LeaseExpire(..) => "lease-expire",
         state::Op::LeaseCheckpoint(_) => "lease-checkpoint",
         state::Op::V2(_) => "v2",
+        state::Op::SkipRevisions(_) => "skip-revisions",
         state::Op::ClusterVersion(_) => "cluster-version",
         state::Op::Member(op) => match op.change() {
             state::MemberOp::Publish(_) => "member-publish",

@@ -65,6 +65,8 @@ where
             Err(view) => view,
         };
         let oldest = self.stream.oldest_revision(watch.number, &view);
+        // A client that has seen a skipped revision may have got events that a recovery has lost.
+        let oldest = oldest.max(view.state.end_of_skip(from - 1).unwrap_or(0));
         let header = self.api.view_header(&view);
         if from < oldest {
             self.end(id);

@@ -9,7 +9,11 @@ use crate::storage::snapshot::EncodedSnapshotRow;
 use std::io::{Read, Seek, SeekFrom};
 
 /// A backup file opened for reading, in etcd's snapshot format or the legacy Gatehouse format.
-pub struct BackupFile<F>(BackupReaderByFormat<F>);
+pub struct BackupFile<F> {
+    reader: BackupReaderByFormat<F>,
+    /// Whether the restored cluster skips the revisions that clients may have seen since the backup.
+    pub(in crate::storage) skips_revisions: bool,
+}
 
 enum BackupReaderByFormat<F> {
     Legacy(LegacyBackupFile<F>),
@@ -38,28 +42,37 @@ impl<F: Read + Seek> BackupFile<F> {
         } else {
             BackupReaderByFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length, verify)?))
         };
-        Ok(BackupFile(kind))
+        Ok(BackupFile {
+            reader: kind,
+            skips_revisions: true,
+        })
     }
 
     pub(super) fn from_etcd(file: EtcdSnapshotFile<F>) -> BackupFile<F> {
-        BackupFile(BackupReaderByFormat::Etcd(Box::new(file)))
+        BackupFile {
+            reader: BackupReaderByFormat::Etcd(Box::new(file)),
+            skips_revisions: true,
+        }
     }
 
     /// Returns whether the file ends with a checksum. A database that was copied from etcd's data directory has none.
     pub fn has_checksum(&self) -> bool {
-        match &self.0 {
+        match &self.reader {
             BackupReaderByFormat::Legacy(_) => true,
             BackupReaderByFormat::Etcd(file) => file.has_checksum,
         }
     }
 
     /// Arranges for the restore to add `amount` to the key-value revision, and to compact the history at the new
-    /// revision. This implements `--bump-revision`. Call this before [`BackupFile::remarks`].
+    /// revision. With 0, the restored cluster continues at the backup's revision. This implements `--bump-revision`,
+    /// without which the cluster skips revisions by itself. Call this before [`BackupFile::remarks`].
     ///
     /// # Errors
     /// Returns [`BackupError::RevisionBump`] for a backup in the legacy format.
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), BackupError> {
-        match &mut self.0 {
+        self.skips_revisions = false;
+        match &mut self.reader {
+            _ if amount == 0 => Ok(()),
             BackupReaderByFormat::Legacy(_) => Err(BackupError::RevisionBump(
                 "the backup has the legacy format; restore it without --bump-revision, then back up the restored cluster",
             )),
@@ -76,7 +89,7 @@ impl<F: Read + Seek> BackupFile<F> {
     /// # Errors
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn remarks(&mut self) -> Result<Vec<String>, BackupError> {
-        match &mut self.0 {
+        match &mut self.reader {
             BackupReaderByFormat::Legacy(_) => Ok(Vec::new()),
             BackupReaderByFormat::Etcd(file) => file.remarks(),
         }
@@ -90,7 +103,7 @@ impl<F: Read + Seek> BackupFile<F> {
     pub(in crate::storage) fn rows(
         &mut self,
     ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
-        match &mut self.0 {
+        match &mut self.reader {
             BackupReaderByFormat::Legacy(file) => file.rows(),
             BackupReaderByFormat::Etcd(file) => file.rows(),
         }
@@ -101,7 +114,7 @@ impl<F: Read + Seek> BackupFile<F> {
     /// # Errors
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn status(self) -> Result<BackupStatus, BackupError> {
-        match self.0 {
+        match self.reader {
             BackupReaderByFormat::Legacy(file) => file.status(),
             BackupReaderByFormat::Etcd(file) => file.status(),
         }

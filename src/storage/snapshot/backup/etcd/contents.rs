@@ -6,7 +6,7 @@ use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::planted::{Bug, planted};
 use crate::state::{
     KvRevision, MemberRecord, MemberRole, Permission, PersistedStateRecords, RoleName, UserRecord,
-    merge_role_rows,
+    is_skip_end, merge_role_rows,
 };
 use crate::storage::record::conf_state;
 use crate::storage::tables::BACKUP_FORMAT;
@@ -24,6 +24,9 @@ pub(super) const GATEHOUSE_BUCKET: &str = "gatehouse";
 /// Key of the row that holds the backup's format version. The row is in an extra bbolt bucket that Gatehouse adds to
 /// each backup. It lets a later Gatehouse version recognise the format of the backup.
 pub(super) const FORMAT_ROW: &str = "format";
+
+/// Key of the row that holds the current revision, if a recovery has skipped to it and no key has changed since.
+pub(super) const REVISION_ROW: &str = "revision";
 
 /// Converts the replicated state in `image` to the bbolt buckets of an etcd database. Returns a map from bucket name to
 /// contents. The map does not include the `key` bucket, which holds the key versions.
@@ -71,6 +74,10 @@ pub(super) fn buckets(image: PersistedStateRecords) -> BTreeMap<&'static str, Bu
     });
     let mut own = named_rows([(FORMAT_ROW, BACKUP_FORMAT.to_be_bytes().to_vec())]);
     own.extend(maintenance_roles::row(&image.meta));
+    let revision = image.meta.kv_revision;
+    if is_skip_end(revision) {
+        own.insert(REVISION_ROW.into(), revision.to_be_bytes().into());
+    }
     BTreeMap::from([
         ("alarm", alarms),
         ("auth", named_rows(auth)),

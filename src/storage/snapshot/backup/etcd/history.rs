@@ -33,6 +33,7 @@ impl EtcdRevisionHistory {
     /// Scans all key versions in `versions`, etcd's `key` bucket, and returns a summary of them.
     ///
     /// - `compacted` is the revision of etcd's latest compaction, even an unfinished one.
+    /// - `skipped_to` is the revision to which a recovery has skipped, or 0.
     /// - `bump` is the value of `--bump-revision`. If it is above 0, it is added to the newest revision, and the
     ///   history is compacted at the result.
     ///
@@ -41,7 +42,7 @@ impl EtcdRevisionHistory {
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
         versions: &KeyBucket,
-        mut compacted: i64,
+        (mut compacted, skipped_to): (i64, i64),
         bump: u64,
     ) -> Result<EtcdRevisionHistory, BackupError> {
         let after =
@@ -77,16 +78,17 @@ impl EtcdRevisionHistory {
                 EtcdKeyBucketRow::RevisionBump(_) => {}
             }
         }
+        let mut newest = revisions.newest().max(skipped_to);
         if bump > 0 {
-            let bumped = revisions.newest().checked_add_unsigned(bump);
+            let bumped = newest.checked_add_unsigned(bump);
             let bumped = bumped.filter(|revision| *revision <= NUMBER_MAX);
             compacted =
                 bumped.ok_or(BackupError::RevisionBump("the revision would exceed 2^62"))?;
-            revisions = after(compacted)?;
+            newest = compacted;
             last.append(&mut newer);
         }
         Ok(EtcdRevisionHistory {
-            newest: revisions.newest(),
+            newest,
             compacted,
             digest: digest.digest(),
             last,

@@ -3,6 +3,7 @@
 
 use super::super::error::BackupError;
 use super::buckets::{EtcdBuckets, KeyBucket};
+use super::contents::REVISION_ROW;
 use super::history::EtcdRevisionHistory;
 use super::maintenance_roles;
 use super::rows::decode_row;
@@ -10,7 +11,7 @@ use crate::bolt::BoltDatabase;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
     LeaseRecord, PasswordHash, Permission, PermissionKind, RoleName, StateMeta, UserRecord,
-    role_row,
+    is_skip_end, role_row,
 };
 use crate::storage::record::{encode_lease, encode_meta, encode_role, encode_user};
 use crate::storage::row_checksum::append_checksum;
@@ -65,7 +66,9 @@ impl EtcdSnapshotMetadata {
             unknown,
             ..
         } = buckets;
-        let history = EtcdRevisionHistory::read(database, &versions, compacted, revision_bump)?;
+        let skipped_to = own.number(REVISION_ROW)?.filter(|it| is_skip_end(*it));
+        let revisions = (compacted, skipped_to.unwrap_or(0));
+        let history = EtcdRevisionHistory::read(database, &versions, revisions, revision_bump)?;
         let auth_revision = auth.positive_number("authRevision")?;
         let meta = StateMeta {
             applied_index: meta.positive_number("consistent_index")?,

@@ -17,10 +17,11 @@
 //! | `cluster` | | | none; the bucket is empty, because a new cluster determines its own version |
 //! | `gatehouse` | `format` | 4 bytes, big-endian | the format of the rows, 6; etcd ignores this bucket |
 //! | | `maintenance_roles`, if any is active | the auth revision (8 bytes), then one bit for each role (4 bytes), big-endian | the active maintenance roles; a restore ignores the row if the file has another auth revision |
+//! | | `revision`, if no key has changed since a recovery | 8 bytes, big-endian | the current revision |
 //!
 //! | if the file | `gatehouse restore` |
 //! |---|---|
-//! | has no SHA-256 at its end, like etcd's `member/snap/db` | accepts it, and warns or reads etcd's log |
+//! | has no SHA-256 at its end, like etcd's `member/snap/db` | reads it with etcd's log, or needs `--skip-hash-check` |
 //! | has a gap in its revisions from `etcdutl snapshot restore --bump-revision` | begins the history at the end of the gap, which a row without a value marks |
 //! | has unknown buckets | omits them and lists them |
 //! | has a `storageVersion` or `clusterVersion` above 3.7, or a `format` above 6 | rejects it |

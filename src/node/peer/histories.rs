@@ -1,0 +1,244 @@
+//! Keeps the members of different [histories](ClusterHistory) apart. Every request and every raft stream names the history of its
+//! sender, and the response to a stream that of its receiver.
+//!
+//! A member without an id is admitted by all members with its origin, unless they know that it has run. A member stores the id
+//! before it publishes its client URLs, so such a member has lost its data, or has been restored again.
+
+use crate::pb::gatehousepb as pb;
+use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
+use crate::state::{ClusterHistory, HistoryId, MemberRole, State};
+use crate::wire::{history_from_pb, history_to_pb};
+use prost::Message as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::{Code, Status};
+
+/// gRPC metadata key for a `gatehousepb.History`.
+const HISTORY_KEY: &str = "gatehouse-history-bin";
+
+/// Error message for a peer of another history.
+pub(in crate::node) const OTHER_HISTORY: &str = "the two members belong to different histories: one was restored from a backup \
+    or started without data, and the other has data from before that, or from another backup";
+
+/// This member's history, and what it has learned about the histories of its peers.
+pub(in crate::node) struct PeerHistories {
+    member_id: u64,
+    /// Whether this member publishes client URLs, by which its peers know that it has run.
+    is_recognisable: bool,
+    known: Mutex<Known>,
+    is_undisputed: WatchChannelSender<bool>,
+}
+
+#[derive(Default)]
+struct Known {
+    own: ClusterHistory,
+    have_run: BTreeSet<u64>,
+    /// The id in the latest frame of each peer.
+    reported: BTreeMap<u64, HistoryId>,
+    /// The peers that this member has not finished dialling once since it started.
+    untried: BTreeSet<u64>,
+    /// The peers that had another history when they were last dialled.
+    foreign: BTreeSet<u64>,
+    has_met_foreign: bool,
+}
+
+/// What a member knew when it began to open a raft stream. The response can be judged only by that: meanwhile, either member
+/// may have got its id.
+pub(super) struct Dial {
+    peer: u64,
+    pub(super) own: ClusterHistory,
+    peer_has_run: bool,
+}
+
+impl PeerHistories {
+    /// `published` has the members whose client URLs are in the part of the log that `state` lacks.
+    pub(in crate::node) fn new(
+        (member_id, is_recognisable): (u64, bool),
+        state: &State,
+        published: impl Iterator<Item = u64>,
+    ) -> PeerHistories {
+        let peers = state.members().filter(|(id, member)| {
+            *id != member_id && member.role == MemberRole::Voter && !member.peer_urls.is_empty()
+        });
+        let known = Known {
+            have_run: published.collect(),
+            untried: peers.map(|(id, _)| id).collect(),
+            ..Known::default()
+        };
+        let histories = PeerHistories {
+            member_id,
+            is_recognisable,
+            is_undisputed: watched(known.untried.is_empty()).0,
+            known: Mutex::new(known),
+        };
+        histories.applied(state, true);
+        histories
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        // Poisoning is ignored: the value is valid after a panic in any of its updates.
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Follows the applied `state`. Returns whether its id is new, and must be stored before the state is published.
+    pub(in crate::node) fn applied(&self, state: &State, members_changed: bool) -> bool {
+        let mut known = self.known();
+        if members_changed {
+            let have_run = state.members().filter(|(_, it)| !it.client_urls.is_empty());
+            known.have_run.extend(have_run.map(|(id, _)| id));
+            known.reported.retain(|id, _| state.member(*id).is_some());
+        }
+        std::mem::replace(&mut known.own, state.history()) != state.history()
+            && self.is_recognisable
+    }
+
+    pub(in crate::node) fn own(&self) -> ClusterHistory {
+        self.known().own
+    }
+
+    /// Adds this member's history to a request or a response.
+    pub(in crate::node) fn attach(&self, metadata: &mut MetadataMap) {
+        attach_history(self.own(), metadata);
+    }
+
+    /// Rejects a request from a member of another history.
+    pub(super) fn check_request(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        admit(self.own().admits(history_of(metadata)))
+    }
+
+    /// Rejects the raft stream that `sender` opens, if that member has another history.
+    pub(super) fn check_stream(
+        &self,
+        sender: Option<u64>,
+        other: ClusterHistory,
+    ) -> Result<(), Status> {
+        let known = self.known();
+        let has_run = sender.is_some_and(|id| known.have_run.contains(&id));
+        admit(belong_together(known.own, other, has_run))
+    }
+
+    /// Rejects a frame of an open stream, if either member has meanwhile got an id that the other does not have.
+    pub(super) fn check_frame(&self, sender: u64, other: ClusterHistory) -> Result<(), Status> {
+        let mut known = self.known();
+        admit(known.own.admits(other))?;
+        known.reported.insert(sender, other.id);
+        Ok(())
+    }
+
+    pub(super) fn begin_dial(&self, peer: u64) -> Dial {
+        let known = self.known();
+        Dial {
+            peer,
+            own: known.own,
+            peer_has_run: known.have_run.contains(&peer),
+        }
+    }
+
+    /// Records the `response` to a raft stream, which is `None` after a timeout. Returns whether the peer has another history.
+    /// Nothing else in such a response may be believed, because the peer speaks of other members with the same ids.
+    pub(super) fn end_dial(
+        &self,
+        dial: &Dial,
+        response: Option<Result<&MetadataMap, &Status>>,
+    ) -> bool {
+        let mut known = self.known();
+        let differs =
+            |metadata| !belong_together(dial.own, history_of(metadata), dial.peer_has_run);
+        let is_foreign = match response {
+            Some(Ok(metadata)) => differs(metadata),
+            Some(Err(status)) if status.message() == OTHER_HISTORY => dial.own == known.own,
+            Some(Err(status)) if status.code() == Code::FailedPrecondition => {
+                differs(status.metadata())
+            }
+            Some(Err(_)) | None => false,
+        };
+        match is_foreign {
+            true => known.foreign.insert(dial.peer),
+            false => known.foreign.remove(&dial.peer),
+        };
+        known.untried.remove(&dial.peer);
+        known.has_met_foreign |= is_foreign;
+        let is_undisputed = known.untried.is_empty() && !known.has_met_foreign;
+        if is_undisputed != self.is_undisputed().get() {
+            self.is_undisputed.set(is_undisputed);
+        }
+        is_foreign
+    }
+
+    /// Returns a value that is true if this member has dialled every voter since it started, and none had another history.
+    pub(in crate::node) fn is_undisputed(&self) -> WatchChannelReceiver<bool> {
+        self.is_undisputed.watched()
+    }
+
+    /// Returns the voters of `state` that have another history, if this member cannot have a quorum without them.
+    pub(in crate::node) fn outvoted_by(&self, state: &State) -> Option<Vec<u64>> {
+        let known = self.known();
+        let voters = state.members().filter(|it| it.1.role == MemberRole::Voter);
+        let (foreign, own): (Vec<u64>, Vec<u64>) = voters
+            .map(|(id, _)| id)
+            .partition(|id| known.foreign.contains(id));
+        (!foreign.is_empty() && foreign.len() >= own.len()).then_some(foreign)
+    }
+
+    /// Returns the request id for the entry that raises the cluster version to 0.6. Members without an id take it as theirs, so it
+    /// must be the id that other members have, if any. Otherwise it is `fresh`. Returns `None` while that cannot be told.
+    pub(in crate::node) fn upgrade_request_id(&self, state: &State, fresh: u64) -> Option<u64> {
+        let known = self.known();
+        let id_of = |(id, _)| match id == self.member_id {
+            true => Some(known.own.id),
+            false => known.reported.get(&id).copied(),
+        };
+        let ids = state.members().map(id_of).collect::<Option<Vec<_>>>()?;
+        upgrade_request_id(&ids, fresh)
+    }
+}
+
+fn upgrade_request_id(ids: &[HistoryId], fresh: u64) -> Option<u64> {
+    if !ids.contains(&HistoryId::Unknown) {
+        return Some(fresh);
+    }
+    let drawn = ids.iter().find_map(|id| match id {
+        HistoryId::Drawn(id) => Some(*id),
+        _ => None,
+    });
+    drawn.or((!ids.contains(&HistoryId::Pending)).then_some(fresh))
+}
+
+fn belong_together(own: ClusterHistory, other: ClusterHistory, other_has_run: bool) -> bool {
+    own.admits(other) && !(other_has_run && other.id == HistoryId::Pending)
+}
+
+fn admit(is_admitted: bool) -> Result<(), Status> {
+    let rejection = || Status::failed_precondition(OTHER_HISTORY);
+    is_admitted.then_some(()).ok_or_else(rejection)
+}
+
+pub(in crate::node) fn attach_history(history: ClusterHistory, metadata: &mut MetadataMap) {
+    let encoded = history_to_pb(history).encode_to_vec();
+    metadata.insert_bin(HISTORY_KEY, MetadataValue::from_bytes(&encoded));
+}
+
+/// Returns the history in `metadata`. Releases before 0.9.0 send none.
+pub(in crate::node) fn history_of(metadata: &MetadataMap) -> ClusterHistory {
+    let decode = || pb::History::decode(metadata.get_bin(HISTORY_KEY)?.to_bytes().ok()?).ok();
+    history_from_pb(decode().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::HistoryId::{Drawn, Joining, Pending, Unknown};
+    use super::*;
+
+    #[test]
+    fn upgrade_gives_members_without_an_id_the_one_that_others_have() {
+        for (ids, expected) in [
+            (&[Unknown, Unknown, Joining][..], Some(9)),
+            (&[Unknown, Pending, Drawn(4)], Some(4)),
+            (&[Unknown, Pending], None),
+            (&[Pending, Drawn(4)], Some(9)),
+        ] {
+            assert_eq!(upgrade_request_id(ids, 9), expected, "{ids:?}");
+        }
+    }
+}
