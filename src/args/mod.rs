@@ -16,6 +16,7 @@ mod error;
 pub(crate) mod input;
 mod listen;
 pub(crate) mod log;
+pub(crate) mod similar_names;
 #[cfg(simulated)]
 pub(crate) mod simulation;
 pub(crate) mod table;

@@ -6,6 +6,7 @@
 //! the source ([`follow`]) until the first error. The next attempt needs no state from the previous one, so it may run
 //! in another process. Every change passes through [`apply`], which decides whether it is a conflict.
 
+mod access;
 mod apply;
 mod change;
 mod compare;
@@ -30,6 +31,7 @@ mod settings;
 mod start;
 mod writers;
 
+pub use access::{AccessComparison, AccessVerdict};
 #[doc(hidden)]
 pub use pace::MEASUREMENT_AGE_MAX;
 pub use report::{MirrorPhase, MirrorProgress, MirrorReport};

@@ -7,11 +7,13 @@ use super::error::{MirrorError, unless_compacted};
 use super::leases::MirroredLeases;
 use super::pages::RangePager;
 use super::position::{MirrorPosition, PositionRecord, revision_fingerprint};
-use super::remote::ClusterClient;
+use super::remote::{CALL_TIMEOUT, ClusterClient};
 use super::session::{MirrorSession, ProcessState, keys_written_at, range_request, source_header};
 use super::settings::MirrorSettings;
 use crate::pb::etcdserverpb as pb;
+use crate::state::SKIP_MIN;
 use bytes::Bytes;
+use tokio::time::timeout;
 
 impl<'a, 'r> MirrorSession<'a, 'r> {
     /// Reads the stored position, or stores the position of a first comparison.
@@ -77,7 +79,8 @@ async fn obstacle_to_resuming(
 ) -> Result<Option<&'static str>, MirrorError> {
     let is_same_source = position.cluster == source.cluster_id
         && position.revision <= source.revision
-        && matches_fingerprint(from, settings, position).await?;
+        && matches_fingerprint(from, settings, position).await?
+        && !(source.revision >= SKIP_MIN && was_skipped(from, settings, position.revision).await?);
     Ok(if !is_same_source {
         Some(
             "the destination holds a copy of another cluster, or of a different history of the source (as after a \
@@ -91,6 +94,40 @@ async fn obstacle_to_resuming(
     } else {
         None
     })
+}
+
+/// Whether a recovery of the source has skipped `revision`, which the mirror has seen before. Such a revision reads as
+/// compacted although no compaction has reached it.
+async fn was_skipped(
+    from: &ClusterClient,
+    settings: &MirrorSettings,
+    revision: i64,
+) -> Result<bool, MirrorError> {
+    let key = range_request(settings, 0).key;
+    let is_readable =
+        async |revision| Ok(unless_compacted(from.get(&key, revision).await)?.is_some());
+    if is_readable(revision).await? {
+        return Ok(false);
+    }
+    if is_readable(1).await? {
+        return Ok(true);
+    }
+    let from_the_start = pb::WatchCreateRequest {
+        key,
+        start_revision: 1,
+        ..Default::default()
+    };
+    let mut watch = from.watch(from_the_start).await?;
+    let compacted = timeout(CALL_TIMEOUT, async {
+        loop {
+            if let compacted @ 1.. = watch.next().await?.compact_revision {
+                return Ok(compacted <= revision);
+            }
+        }
+    });
+    let silent =
+        |_| MirrorError::Transient(from.with_endpoint("a compacted watch was not cancelled"));
+    compacted.await.map_err(silent)?
 }
 
 /// Whether the source cluster still has the history that the mirror copied. The function hashes the keys that the

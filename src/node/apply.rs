@@ -2,6 +2,7 @@
 //! new ones.
 
 use super::ProposalOutcome;
+use super::apply_planted::{planted_anonymise_foreign_lease_expiry, planted_is_auth_change};
 use super::conf_change::{command_in, conf_change};
 use super::digests::StateHashHistory;
 use super::failure::MemberError;
@@ -15,14 +16,13 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking, drop_in_background};
 use crate::state::{
-    ApplyResponse, Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords,
-    State, StoreWrite, Version,
+    ApplyResponse, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
+    StoreWrite, Version,
 };
 use crate::storage::{
     CommitDurability, DatabaseCommitCounter, Storage, StorageError, StoreTransaction,
 };
 use crate::tuning;
-use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,6 +144,9 @@ impl LogEntryApplier {
     /// store transaction writes them to disk. If the member crashes before that transaction, it applies the entries
     /// again after the restart.
     ///
+    /// Each auth change keeps a copy of the state until the results are published. The method therefore stops once these
+    /// copies are as large as a batch may be. The results have one item in `effects` for each applied entry.
+    ///
     /// If the entries delete or read many keys, `before_large_deletion` is called once, before that work begins.
     ///
     /// # Errors
@@ -160,6 +163,7 @@ impl LogEntryApplier {
         let Some(last) = committed.last() else {
             return Ok(AppliedBatchResults::default());
         };
+        let (mut copied_bytes, bytes_max) = (0, tuning::apply_batch_bytes());
         let started = self.clock.mono();
         let stored_index = self.state.meta().applied_index;
         let mut results = AppliedBatchResults {
@@ -179,6 +183,7 @@ impl LogEntryApplier {
                 results.is_large_deletion = true;
                 notify();
             }
+            let replaced = op.map_or(0, |op| self.state.auth_bytes_replaced_by(op, bytes_max));
             let is_denied = self.apply_one(
                 entry,
                 command,
@@ -188,7 +193,13 @@ impl LogEntryApplier {
                 observer,
             )?;
             results.keys_visited += if is_denied { 0 } else { keys };
+            let is_copied = results.effects.last().is_some_and(|it| it.auth.is_some());
+            copied_bytes += if is_copied { replaced } else { 0 };
+            if copied_bytes >= bytes_max {
+                break;
+            }
         }
+        let committed = &committed[..results.effects.len()];
         let mut meta = self.state.meta();
         if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(planted_is_auth_change) {
             meta.applied_index = stored_index;
@@ -209,7 +220,7 @@ impl LogEntryApplier {
         let first_index = log.stored_first_index();
         self.truncate(!results.conf_changes.is_empty(), limit, log, observer)?;
         if cfg!(simulated) {
-            log.assert_truncation_step(first_index, last.index, limit);
+            log.assert_truncation_step(first_index, self.state.meta().applied_index, limit);
         }
         Ok(results)
     }
@@ -552,43 +563,5 @@ fn leases_in(writes: &[StoreWrite]) -> impl Iterator<Item = (i64, Option<LeaseRe
     writes.iter().filter_map(|write| match write {
         StoreWrite::Lease(id, lease) => Some((*id, *lease)),
         _ => None,
-    })
-}
-
-/// Implements a deliberately planted bug. If `command` is a lease expiry that another member proposed, the function
-/// changes the command so that it runs as the anonymous user.
-fn planted_anonymise_foreign_lease_expiry(
-    command: Option<&mut Command>,
-    proposals: &ProposalTracker,
-) {
-    if let Some(command) = command
-        && matches!(command.op, Op::LeaseExpire(..))
-        && !proposals.is_waiting(command.request_id)
-    {
-        command.caller = Caller::ANONYMOUS;
-    }
-}
-
-/// Whether the log entry changes the auth state, such as users or roles. This function is used only by a deliberately
-/// planted bug, in which the member does not store its applied index after an auth change.
-fn planted_is_auth_change(entry: &Entry) -> bool {
-    entry::decode(&entry.data).is_ok_and(|command| {
-        !matches!(
-            command.op,
-            Op::Put(_)
-                | Op::DeleteRange(_)
-                | Op::Txn(_)
-                | Op::Authenticate(_)
-                | Op::TokenRefresh(_)
-                | Op::TokenExpire(_)
-                | Op::LeaseGrant(_)
-                | Op::LeaseRevoke(_)
-                | Op::LeaseRenew(_)
-                | Op::LeaseExpire(..)
-                | Op::LeaseCheckpoint(_)
-                | Op::Member(_)
-                | Op::V2(_)
-                | Op::ClusterVersion(_)
-        )
     })
 }

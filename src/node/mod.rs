@@ -6,6 +6,7 @@
 //! ([`ReadView`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
 
 mod apply;
+mod apply_planted;
 mod auth_change_subscribers;
 mod auth_changes;
 mod barriers;
@@ -65,7 +66,7 @@ pub(crate) use peer::timeouts::PeerTimeouts;
 pub use proposal::ProposalOutcome;
 pub(crate) use proposal::WritePermits;
 pub(crate) use root_password::reset_root_password;
-pub use snapshot::offline_backup::back_up;
+pub use snapshot::offline_backup::{back_up, back_up_read_only};
 pub use snapshot::restore::{RestoredMemberConfig, restore, restore_etcd_member};
 pub use snapshot::stored_state::stored_state;
 pub use view::{NodeStatus, ReadView};

@@ -1,6 +1,5 @@
 //! `gatehouse check`: checks the data directory of a stopped member for damage.
 
-use super::data_dir::STORE_FILE;
 use super::output::print_line;
 use super::second_store;
 use crate::args::commands::check::CheckArgs;
@@ -21,9 +20,9 @@ pub(super) fn run(CheckArgs { data_dir }: &CheckArgs) -> ExitCode {
             hook(panic);
         }
     }));
-    second_store::warn_of_choice(data_dir, STORE_FILE);
     let path = data_dir.display();
-    match check_data_dir(data_dir) {
+    let sole_store = second_store::check_offline(data_dir).map_err(DataDirCheckError::Open);
+    match sole_store.and_then(|()| check_data_dir(data_dir)) {
         Ok(found) => {
             // The exit code gives the result even if standard output is closed.
             let _ = print_line(format_args!(

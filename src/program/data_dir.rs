@@ -1,7 +1,6 @@
 //! Helpers that create and check a member's data directory.
 
-use super::error::ProgramError;
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -11,31 +10,46 @@ pub(super) use gatehouse::platform::STORE_FILE;
 /// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;
 
-/// Returns a temporary name under which a file or directory can be built: `path` with `suffix` appended.
-///
-/// The function checks that nothing has that name yet. After a failure, the caller can therefore delete the temporary
-/// path without destroying older data.
-///
-/// # Errors
-/// Returns an error if the temporary path already exists.
-pub(super) fn temp_path(path: &Path, suffix: &str) -> Result<PathBuf, ProgramError> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    let temporary = PathBuf::from(name);
-    ensure_absent(&temporary)?;
-    Ok(temporary)
+/// Whether `path` has a name that only a member's own files have, such as `member.journal`.
+pub(super) fn is_member_file(path: &Path) -> bool {
+    path.file_prefix() == Path::new(STORE_FILE).file_prefix() && path.extension().is_some()
 }
 
-/// Checks that nothing exists at `path`.
-///
-/// # Errors
-/// Returns an error of kind `AlreadyExists` if `path` exists.
-pub(super) fn ensure_absent(path: &Path) -> Result<(), ProgramError> {
-    if path.exists() {
-        let error = io::Error::new(io::ErrorKind::AlreadyExists, "it exists already");
-        return Err(ProgramError::data_dir(path, error));
+/// Locks the temporary file or directory `path`. Only an interrupted command leaves one unlocked.
+pub(super) fn lock_temporary(path: &Path) -> io::Result<File> {
+    let file = File::open(path)?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(io::Error::other("another process is writing it")),
+        // A file system without locks is no reason to fail.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+    }
+}
+
+/// Removes the files of a start that has ended before it created a store. `etcdutl` would not restore beside them.
+pub(super) fn remove_unused_files(data_dir: &Path) -> io::Result<()> {
+    let store = data_dir.join(STORE_FILE);
+    if store.exists() {
+        return Ok(());
+    }
+    // A member locks this file before it creates any other file of its store.
+    let new_store = store.with_added_extension("new");
+    File::options().create(true).append(true).open(&new_store)?;
+    let _locked = lock_temporary(&new_store)?;
+    if !store.exists() {
+        member_files(data_dir)
+            .iter()
+            .try_for_each(std::fs::remove_file)?;
     }
     Ok(())
+}
+
+/// Returns the paths in `data_dir` for which [`is_member_file`] holds.
+pub(super) fn member_files(data_dir: &Path) -> Vec<PathBuf> {
+    let entries = data_dir.read_dir().into_iter().flatten().flatten();
+    entries
+        .map(|entry| entry.path())
+        .filter(|path| is_member_file(path))
+        .collect()
 }
 
 /// Renames a completed file or directory to `path` and syncs the parent directory, so that the rename survives a power

@@ -14,6 +14,14 @@ pub(super) enum ProgramError {
     Runtime(io::Error),
     #[error("{path}: {error}")]
     Backup { path: String, error: BackupError },
+    #[error("{path}: {reason}")]
+    Unverified { path: String, reason: String },
+    #[error("cannot write the backup {path}, which needs {bytes} bytes: {error}")]
+    Save {
+        path: String,
+        bytes: u64,
+        error: io::Error,
+    },
     #[error(transparent)]
     EtcdDir(#[from] EtcdDirError),
     #[error("cannot write to standard output: {0}")]

@@ -11,11 +11,14 @@
 
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably};
 use super::error::ProgramError;
-use super::etcd_files::{DATABASE, LockedEtcdDataFiles, MEMBER_DIR, list_wal, wal_dir_of};
+use super::etcd_files::{
+    BACKUP_DIR, DATABASE, LockedEtcdDataFiles, MEMBER_DIR, list_wal, wal_dir_of,
+};
 use super::restore::build_store;
 use super::second_store;
 use crate::args::ServerSettings;
 use gatehouse::node;
+use gatehouse::state::Version;
 use gatehouse::storage::{EtcdDataDirOrigin, EtcdMembership, WalReplayOptions};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -23,9 +26,6 @@ use std::path::{Path, PathBuf};
 
 /// Subdirectory of the data directory in which Gatehouse's store is built while etcd's data is being converted.
 const STAGING_DIR: &str = "converting";
-
-/// Subdirectory of the data directory into which the conversion moves etcd's `member` directory, as a backup.
-const BACKUP_DIR: &str = "etcd-backup";
 
 /// Name of a guard file that keeps etcd from starting while its data directory is being converted.
 ///
@@ -52,24 +52,28 @@ pub(super) fn convert_if_needed(settings: &ServerSettings) -> Result<(), Program
     let (member, staging) = (data_dir.join(MEMBER_DIR), data_dir.join(STAGING_DIR));
     let backup = data_dir.join(BACKUP_DIR).join(MEMBER_DIR);
     let has_store = data_dir.join(STORE_FILE).exists();
-    // An operator who has kept this store after a restore script has lost the guard.
-    if has_store && backup.is_dir() && !staging.is_dir() && member.symlink_metadata().is_err() {
-        write_guard(&member).map_err(unusable)?;
-    }
     match (member.is_dir(), has_store) {
         (true, false) if backup.exists() => refuse(format!(
             "it holds the data of an etcd member, but {} is left from an earlier conversion; move that away",
             backup.display()
         )),
         (true, false) => convert(settings),
-        (true, true) if data_dir.join(BACKUP_DIR).exists() => {
-            let own_files = format!("member.* {BACKUP_DIR}");
-            Err(unusable(second_store::refusal(data_dir, &own_files)))
+        (true, true) => {
+            let warning = second_store::reject_if_new(data_dir).map_err(unusable)?;
+            warning.inspect(|warning| tracing::warn!("{warning}"));
+            Ok(())
         }
-        (true, true) => second_store::reject_if_new(data_dir).map_err(unusable),
         (false, _) if staging.is_dir() && backup.is_dir() => {
             tracing::info!("finishing the interrupted conversion of etcd's data directory");
             finish(data_dir).map_err(unusable)
+        }
+        (false, true) if !member.exists() && second_store::was_converted(data_dir) => {
+            refuse(format!(
+                "it was converted from etcd, and {0} has been removed, as to wipe an etcd member. Gatehouse's data is still \
+             there, in the files member.*. To start without data, empty the directory. To keep the data, create {0} \
+             again as an empty file",
+                member.display()
+            ))
         }
         (false, false) if member.is_file() => refuse(format!(
             "it was converted from etcd, but {STORE_FILE} is missing. Restore a backup, or empty the directory and \
@@ -103,7 +107,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
         File::try_lock,
     )?;
     let mut etcd = files.read(WalReplayOptions {
-        apply_uncommitted: false,
+        apply_uncommitted: true,
         bcrypt_cost: config.bcrypt_cost,
     })?;
     for warning in &etcd.warnings {
@@ -117,6 +121,13 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
         let reason = "it holds keys or users of etcd's v2 API, which are not converted. Run `gatehouse restore` on it \
                       with a new --data-dir, start with that directory, and copy the v2 data with a v2 client";
         return Err(unusable(io::Error::other(reason)));
+    }
+    // A sole member has lost no write, and an emulated release cannot skip revisions.
+    if etcd.membership.kind == EtcdDataDirOrigin::Single
+        || settings.extras.age.version < Version::V0_6
+    {
+        let kept = etcd.backup.bump_revision(0);
+        kept.map_err(|error| ProgramError::backup(&member_dir.join(DATABASE), error))?;
     }
     let remarks = etcd.backup.remarks();
     let remarks =

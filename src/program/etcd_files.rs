@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 /// Subdirectory of etcd's data directory that holds all its data.
 pub(super) const MEMBER_DIR: &str = "member";
 
+/// Subdirectory of the data directory into which the conversion moves etcd's `member` directory, as a backup.
+pub(super) const BACKUP_DIR: &str = "etcd-backup";
+
 /// Path of etcd's database in its `member` directory.
 pub(super) const DATABASE: &str = "snap/db";
 
@@ -51,8 +54,8 @@ impl LockedEtcdDataFiles {
         let wal_files = list_wal(wal_dir).map_err(|error| {
             refuse(format!(
                 "cannot read etcd's write-ahead log in {}: {error}. If etcd ran with --wal-dir, give the same flag. \
-                 If the log is lost, `gatehouse restore {}` without --wal-dir restores the database alone, which \
-                 lacks the latest writes",
+                 If the log is lost, `gatehouse restore {} --skip-hash-check` without --wal-dir restores the database \
+                 alone, which lacks the latest writes",
                 wal_dir.display(),
                 database.display()
             ))

@@ -228,11 +228,25 @@ fn serve(
     etcd_conversion::convert_if_needed(&settings)?;
     // A member without data may wait for its peers for ever, and would then never get to the flag.
     if extras.force_new_cluster && !settings.data_dir.join(STORE_FILE).exists() {
-        tracing::warn!(
-            data_dir = %settings.data_dir.display(),
-            "--force-new-cluster found no store to recover in the data directory; starting as a member without data"
-        );
+        let reason = MemberError::NothingToRecover.to_string();
+        return Err(unusable(std::io::Error::other(reason)));
     }
+    let data_dir = settings.data_dir.clone();
+    let is_first_start = data_dir::member_files(&data_dir).is_empty();
+    let served = run_member(settings, jwt, tls);
+    if is_first_start {
+        // The error of the start matters more, and the files do not hinder the next one.
+        let _ = data_dir::remove_unused_files(&data_dir);
+    }
+    served
+}
+
+fn run_member(
+    settings: ServerSettings,
+    jwt: Option<Jwt>,
+    tls: MemberTlsConfig,
+) -> Result<(), ProgramError> {
+    let unusable = |error| ProgramError::data_dir(&settings.data_dir, error);
     create_private(&settings.data_dir).map_err(unusable)?;
     second_store::record_start(&settings.data_dir).map_err(unusable)?;
     let new_password = root_password::pending(&settings.data_dir).map_err(unusable)?;

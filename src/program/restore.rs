@@ -1,7 +1,9 @@
 //! `gatehouse restore`: creates a member's data directory from a backup, an etcd snapshot or etcd's data directory.
 
 use super::background_sync::with_background_sync;
-use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably, temp_path};
+use super::data_dir::{
+    STORE_FILE, create_private, is_member_file, lock_temporary, move_store_files, rename_durably,
+};
 use super::error::ProgramError;
 use super::etcd_files::{self, DATABASE, LockedEtcdDataFiles, MEMBER_DIR};
 use super::output::print_line;
@@ -34,29 +36,56 @@ pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
     let unusable = |error| ProgramError::data_dir(&data_dir, error);
     // An existing directory may be a mount point, which a rename cannot replace.
     let exists = exists_empty(&data_dir).map_err(unusable)?;
-    let staging = match exists {
-        true => data_dir.join(STAGING_DIR),
-        false => temp_path(&data_dir, STAGING_SUFFIX)?,
-    };
+    let [inside, beside] = staging_dirs(&data_dir);
+    let staging = if exists { &inside } else { &beside };
     let (mut backup, locked) = open_source(&restore)?;
-    warn_of_unused_flags(&restore, locked.is_some(), backup.has_checksum());
+    warn_of_unused_flags(&restore, locked.is_some());
     let invalid = |error| ProgramError::backup(&restore.file, error);
-    if restore.bump_revision > 0 {
-        backup
-            .bump_revision(restore.bump_revision)
-            .map_err(invalid)?;
+    if let Some(amount) = restore.bump_revision {
+        backup.bump_revision(amount).map_err(invalid)?;
     }
     for remark in backup.remarks().map_err(invalid)? {
         eprintln!("note: {remark}");
     }
-    build_store(&staging, async |disk| {
+    if exists && beside.is_dir() {
+        let _locked = empty_staging_dir(&beside)?;
+        create_private(&inside)
+            .and_then(|()| fs::remove_dir(&beside))
+            .map_err(unusable)?;
+    }
+    let _locked = empty_staging_dir(staging)?;
+    build_store(staging, async |disk| {
         node::restore(&restore.member, disk, backup).await
     })?;
     match exists {
-        true => move_store_files(&staging, &data_dir).map_err(unusable)?,
-        false => rename_durably(&staging, &data_dir).map_err(unusable)?,
+        true => move_store_files(staging, &data_dir).map_err(unusable)?,
+        false => rename_durably(staging, &data_dir).map_err(unusable)?,
     }
     print_line(format_args!("restored to {}", restore.data_dir.display()))
+}
+
+/// Returns the two places for the unfinished store of `data_dir`: inside it, and beside it.
+fn staging_dirs(data_dir: &Path) -> [PathBuf; 2] {
+    let mut sibling = data_dir.components().collect::<PathBuf>().into_os_string();
+    sibling.push(STAGING_SUFFIX);
+    [data_dir.join(STAGING_DIR), sibling.into()]
+}
+
+/// Creates `staging`, or removes what an interrupted restore has left in it. Returns a lock that keeps other restores out.
+fn empty_staging_dir(staging: &Path) -> Result<File, ProgramError> {
+    let empty = || {
+        create_private(staging)?;
+        let locked = lock_temporary(staging)?;
+        let files = staging.read_dir()?.map(|entry| Ok(entry?.path()));
+        let files = files.collect::<io::Result<Vec<_>>>()?;
+        if let Some(other) = files.iter().find(|file| !is_member_file(file)) {
+            let reason = format!("it exists already, and contains {}", other.display());
+            return Err(io::Error::other(reason));
+        }
+        files.iter().try_for_each(fs::remove_file)?;
+        Ok(locked)
+    };
+    empty().map_err(|error| ProgramError::data_dir(staging, error))
 }
 
 /// Creates the temporary directory `staging`, and calls `fill` to write a store into it. The caller moves the store
@@ -80,15 +109,12 @@ pub(super) fn build_store(
 /// Returns an error if `gatehouse restore` began to write to `data_dir` but did not finish. Without this check, the
 /// member would start without data.
 pub(super) fn reject_unfinished(data_dir: &Path) -> io::Result<()> {
-    let mut sibling = data_dir.components().collect::<PathBuf>().into_os_string();
-    sibling.push(STAGING_SUFFIX);
-    let mut staging = [data_dir.join(STAGING_DIR), sibling.into()].into_iter();
-    if let Some(staging) = staging.find(|staging| staging.is_dir())
+    if let Some(staging) = staging_dirs(data_dir).into_iter().find(|it| it.is_dir())
         && !data_dir.join(STORE_FILE).exists()
         && !data_dir.join(MEMBER_DIR).is_dir()
     {
         return Err(io::Error::other(format!(
-            "a restore into it has not finished; remove {} and run `gatehouse restore` again",
+            "a restore into it has not finished; run `gatehouse restore` again, or remove {} to start without data",
             staging.display()
         )));
     }
@@ -103,8 +129,8 @@ pub(super) fn open_backup(file: &Path, verify: bool) -> Result<BackupFile<File>,
 }
 
 /// Checks that `data_dir` is either empty or absent, and returns an error otherwise. Returns true if it is an empty
-/// directory, and false if it does not exist. Two entries are ignored: `lost+found`, which a new file system has,
-/// and [`LAST_START_FILE`], which a failed start leaves.
+/// directory, and false if it does not exist. It may contain `lost+found`, which a new file system has,
+/// [`LAST_START_FILE`], and what an interrupted restore has left.
 fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     let entries = match data_dir.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -115,9 +141,11 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
         }
         entries => entries?,
     };
+    let is_interrupted = data_dir.join(STAGING_DIR).is_dir();
     for entry in entries {
         let name = entry?.file_name();
-        if name != "lost+found" && name != LAST_START_FILE {
+        let is_left = name == STAGING_DIR || is_member_file(name.as_ref()) && name != STORE_FILE;
+        if !(name == "lost+found" || name == LAST_START_FILE || is_interrupted && is_left) {
             let name = name.display();
             return Err(io::Error::other(format!(
                 "the directory exists already and is not empty: it contains `{name}`"
@@ -129,7 +157,7 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
 
 /// Prints a warning for each given flag that does not apply to the source of the restore. These flags are not errors,
 /// because commands that were written for `etcdutl` have them.
-fn warn_of_unused_flags(restore: &RestoreSettings, reads_wal: bool, has_checksum: bool) {
+fn warn_of_unused_flags(restore: &RestoreSettings, reads_wal: bool) {
     let source = restore.file.display();
     let warn = |is_unused: bool, flag: &str, reason: &str| {
         if is_unused {
@@ -140,13 +168,13 @@ fn warn_of_unused_flags(restore: &RestoreSettings, reads_wal: bool, has_checksum
         format!("{source} is restored without a write-ahead log, so it has no later writes");
     warn(restore.wal_dir.is_some() && !reads_wal, "wal-dir", &no_wal);
     warn(
-        restore.apply_uncommitted && !reads_wal,
+        restore.apply_uncommitted == Some(true) && !reads_wal,
         "apply-uncommitted",
         &no_wal,
     );
     let no_checksum = "etcd's database has no checksum to skip";
     warn(
-        restore.skip_hash_check && !has_checksum,
+        restore.skip_hash_check && reads_wal,
         "skip-hash-check",
         no_checksum,
     );
@@ -165,7 +193,8 @@ fn open_source(
 ) -> Result<(BackupFile<File>, Option<LockedEtcdDataFiles>), ProgramError> {
     let (source, flag) = (&restore.file, restore.wal_dir.as_deref());
     let (database, wal_dir) = if source.is_dir() {
-        second_store::warn_of_choice(source, MEMBER_DIR);
+        second_store::reject_as_source(source)
+            .map_err(|error| ProgramError::data_dir(source, error))?;
         let member_dir = etcd_files::member_dir_in(source);
         (
             member_dir.join(DATABASE),
@@ -196,20 +225,25 @@ fn open_source(
             (true, _) => return Ok((backup, None)),
             (false, Some(wal_dir)) => (source.clone(), wal_dir.to_owned()),
             (false, None) => {
-                eprintln!(
-                    "warning: {} looks like a copy of etcd's member/snap/db. Unless etcd was stopped cleanly, that \
-                     file lacks the latest acknowledged writes, which are only in the write-ahead log (WAL). To keep \
-                     them, restore etcd's whole data directory (`gatehouse restore DIR`), or give the log's directory \
-                     with --wal-dir",
-                    source.display()
-                );
+                let risk = "it has no checksum: it is an incomplete backup, or a copy of etcd's member/snap/db. Unless etcd \
+                    was stopped cleanly, such a copy lacks the latest acknowledged writes, which are only in the \
+                    write-ahead log. To keep them, restore etcd's whole data directory (`gatehouse restore DIR`), or give \
+                    the log's directory with --wal-dir";
+                if !restore.skip_hash_check {
+                    let refusal = format!("{risk}. --skip-hash-check restores the file as it is");
+                    return Err(ProgramError::Unverified {
+                        path: source.display().to_string(),
+                        reason: refusal,
+                    });
+                }
+                eprintln!("warning: {}: {risk}", source.display());
                 return Ok((backup, None));
             }
         }
     };
     let files = LockedEtcdDataFiles::lock(&database, &wal_dir, File::try_lock_shared)?;
     let member = files.read(WalReplayOptions {
-        apply_uncommitted: restore.apply_uncommitted,
+        apply_uncommitted: restore.apply_uncommitted.unwrap_or(true),
         bcrypt_cost: BCRYPT_COST,
     })?;
     for note in &member.notes {

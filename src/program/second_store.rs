@@ -4,7 +4,7 @@
 //! Releases up to 0.7.0 ignored such a directory. One that they have run with is still ignored, until it changes.
 
 use super::data_dir::{STORE_FILE, rename_durably};
-use super::etcd_files::MEMBER_DIR;
+use super::etcd_files::{BACKUP_DIR, MEMBER_DIR};
 use gatehouse::platform::is_store_file;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write as _};
@@ -14,8 +14,24 @@ use std::path::{Path, PathBuf};
 /// File that lists what the `member` directory contained at the last start. It is usually empty.
 pub(super) const LAST_START_FILE: &str = "member.last-start";
 
-/// Returns an error if the `member` directory has appeared or changed since the last start.
-pub(super) fn reject_if_new(data_dir: &Path) -> io::Result<()> {
+/// Contents of [`LAST_START_FILE`] if `member` was the file that keeps etcd out of a converted directory.
+const GUARD_LISTING: &str = "guard\n";
+
+/// Whether `data_dir` is known to have been converted from etcd's.
+pub(super) fn was_converted(data_dir: &Path) -> bool {
+    data_dir.join(BACKUP_DIR).join(MEMBER_DIR).is_dir()
+        || fs::read(data_dir.join(LAST_START_FILE)).is_ok_and(|it| it == GUARD_LISTING.as_bytes())
+}
+
+/// Returns an error if there is a `member` directory beside the store that has appeared or changed since the last start.
+/// Returns a warning if there is one that has not.
+pub(super) fn reject_if_new(data_dir: &Path) -> io::Result<Option<String>> {
+    if !data_dir.join(STORE_FILE).exists() || !data_dir.join(MEMBER_DIR).is_dir() {
+        return Ok(None);
+    }
+    if data_dir.join(BACKUP_DIR).exists() {
+        return Err(refusal(data_dir, &format!("member.* {BACKUP_DIR}")));
+    }
     let files = etcd_files(data_dir);
     let is_new = match fs::read(data_dir.join(LAST_START_FILE)) {
         Ok(recorded) => recorded != listing(&files).as_bytes(),
@@ -27,29 +43,39 @@ pub(super) fn reject_if_new(data_dir: &Path) -> io::Result<()> {
     if is_new && !files.is_empty() {
         return Err(refusal(data_dir, "member.*"));
     }
-    tracing::warn!(
+    Ok(Some(format!(
         "{} is ignored, because the data directory also has a store of Gatehouse; move it away",
         data_dir.join(MEMBER_DIR).display()
-    );
+    )))
+}
+
+/// Lets an offline command read Gatehouse's store only if the server would serve it.
+pub(super) fn check_offline(data_dir: &Path) -> io::Result<()> {
+    if let Some(warning) = reject_if_new(data_dir)? {
+        eprintln!("warning: {warning}");
+    }
     Ok(())
 }
 
-/// Tells the user of an offline command that it reads only the store `used`, if `data_dir` has both.
-pub(super) fn warn_of_choice(data_dir: &Path, used: &str) {
+/// Returns an error if `gatehouse restore` is given a directory with both stores.
+pub(super) fn reject_as_source(data_dir: &Path) -> io::Result<()> {
     if data_dir.join(STORE_FILE).exists() && !etcd_files(data_dir).is_empty() {
-        eprintln!(
-            "warning: {} holds two stores, Gatehouse's {STORE_FILE} and etcd's {MEMBER_DIR}; this command reads only {used}",
-            data_dir.display()
-        );
+        return Err(io::Error::other(format!(
+            "it holds two stores. To restore etcd's, give the path {}. To restore Gatehouse's, move that directory away, \
+             and make a backup with `gatehouse snapshot save`",
+            data_dir.join(MEMBER_DIR).display()
+        )));
     }
+    Ok(())
 }
 
 /// Records the contents of the `member` directory for the next start.
 pub(super) fn record_start(data_dir: &Path) -> io::Result<()> {
-    let (path, listing) = (
-        data_dir.join(LAST_START_FILE),
-        listing(&etcd_files(data_dir)),
-    );
+    let path = data_dir.join(LAST_START_FILE);
+    let listing = match data_dir.join(MEMBER_DIR).is_file() {
+        true => GUARD_LISTING.to_owned(),
+        false => listing(&etcd_files(data_dir)),
+    };
     if fs::read(&path).is_ok_and(|recorded| recorded == listing.as_bytes()) {
         return Ok(());
     }
@@ -61,7 +87,7 @@ pub(super) fn record_start(data_dir: &Path) -> io::Result<()> {
 }
 
 /// Returns the error for a data directory with two stores. `own_files` names Gatehouse's files for a shell.
-pub(super) fn refusal(data_dir: &Path, own_files: &str) -> io::Error {
+fn refusal(data_dir: &Path, own_files: &str) -> io::Error {
     let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
     let quoted = data_dir.display().to_string().replace('\'', r"'\''");
     let mut names = (1..u32::MAX).map(|number| format!("unused-{number}"));
@@ -69,11 +95,15 @@ pub(super) fn refusal(data_dir: &Path, own_files: &str) -> io::Error {
         .find(|name| !data_dir.join(name).exists())
         .unwrap_or_default();
     let move_away = |files| format!("cd '{quoted}' && mkdir -m 700 {away} && mv {files} {away}");
+    let guard = if was_converted(&data_dir) {
+        " && touch member"
+    } else {
+        ""
+    };
     io::Error::other(format!(
         "it holds two stores: Gatehouse's {}, and etcd's {}, which is new or has changed since the last start. \
          Nothing has been changed. To serve etcd's data, as after a restore, run `{}`. To keep Gatehouse's data, run \
-         `{}`. Make the same choice on every member, and start it again. Give each restore a new \
-         --initial-cluster-token, or a member that keeps its data can undo it",
+         `{}{guard}`. Make the same choice on every member, and start it again",
         data_dir.join(STORE_FILE).display(),
         data_dir.join(MEMBER_DIR).display(),
         move_away(own_files),

@@ -1,5 +1,5 @@
-//! Estimates how many keys a log entry deletes or reads, before it is applied. Unlike that of a put, this work is not
-//! limited by the size of its entry.
+//! Estimates how many keys a log entry deletes or reads, or how many permissions it replaces, before it is applied. Unlike
+//! that of a put, this work is not limited by the size of its entry.
 
 use super::State;
 use super::command::{KeyAndRangeEnd, Op, Range, Txn, TxnOp};
@@ -40,6 +40,12 @@ impl State {
             | Op::ClusterVersion(_) => 0,
         };
         keys.min(limit)
+    }
+
+    /// If `op` changes users or roles, estimates the memory that a copy of this state keeps alive afterwards. It may stop
+    /// counting at `limit` bytes.
+    pub(crate) fn auth_bytes_replaced_by(&self, op: &Op, limit: usize) -> usize {
+        self.auth.bytes_replaced_by(op, limit)
     }
 
     fn keys_in(&self, range: &KeyAndRangeEnd) -> usize {

@@ -31,7 +31,7 @@ mod truncate;
 #[cfg(test)]
 mod tests;
 
-pub use check::{DataDirCheckError, DataDirSummary, check_data_dir};
+pub use check::{DataDirCheckError, DataDirSummary, ReadOnlyStore, check_data_dir};
 pub use error::StorageError;
 pub use reader::KvValueReader;
 pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};

@@ -34,7 +34,7 @@ mod watchdog;
 mod window;
 mod workload;
 
-pub use crate::sequences::SEQUENCES;
+pub use crate::sequences::{RECOVERY_SEEDS, SEQUENCES};
 pub use batch::{RunSpec, run_all, run_each};
 pub use caveats::Caveats;
 pub use credentials::password::PASSWORD_MARKER;

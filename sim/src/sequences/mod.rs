@@ -23,6 +23,7 @@ mod learners;
 mod limits;
 mod peers;
 mod random;
+mod recoveries;
 mod restarts;
 mod slow_watches;
 mod space;
@@ -40,6 +41,7 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use madsim::runtime::Runtime;
+pub use recoveries::RECOVERY_SEEDS;
 use tracing::{Dispatch, Level};
 
 /// The property that a failed sequence violates.
@@ -78,6 +80,7 @@ pub(super) fn simulate(
             ExtraCheck::PeerSequence => peer_sequence(cluster, rng, &log).await,
             ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
             ExtraCheck::LimitSequence => limits::run(cluster, rng).await,
+            ExtraCheck::RecoverySequence => recoveries::run(cluster, seed).await,
             _ => unreachable!("the check is not a sequence"),
         };
         cluster.finish(checked).await.map_err(|mut finding| {

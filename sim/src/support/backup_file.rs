@@ -6,7 +6,7 @@ use gatehouse::state::PersistedStateRecords;
 use gatehouse::storage::{BackupError, BackupFile, BackupStatus};
 use std::io::Cursor;
 
-/// Restores `file` onto a new disk with the given seed. A `revision_bump` of 0 keeps the revision.
+/// Restores `file` onto a new disk with the given seed. A `revision_bump` of 0 stands for no `--bump-revision`.
 pub(crate) async fn restore_to_new_disk(
     config: &RestoredMemberConfig,
     file: &[u8],

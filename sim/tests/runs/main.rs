@@ -13,6 +13,7 @@ mod own_scenarios;
 mod pages;
 mod races;
 mod recorded_logs;
+mod recovery_table;
 mod revocation_table;
 mod shrinking;
 #[path = "../size/mod.rs"]

@@ -53,24 +53,24 @@ pub(crate) struct RestoreArgs {
     file: PathBuf,
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Raise the revision by this amount, so that it does not fall below one that clients have seen; requires
-    /// --mark-compacted.
-    #[arg(long, value_name = "AMOUNT", default_value_t = 0)]
-    bump_revision: u64,
+    /// Raise the revision by this amount, which requires --mark-compacted, or with 0 continue at the backup's revision
+    /// [default: skip all revisions that clients may have seen].
+    #[arg(long, value_name = "AMOUNT")]
+    bump_revision: Option<u64>,
     /// Compact the history at the raised revision, so that clients drop their watches and caches; requires
     /// --bump-revision.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
     mark_compacted: bool,
-    /// Do not verify the checksum at the end of the snapshot.
+    /// Accept a snapshot whose checksum is wrong or missing.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
     skip_hash_check: bool,
     /// With the data directory of one of several etcd members: also apply the log entries that it has not seen
-    /// committed.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
-          default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
-    apply_uncommitted: bool,
+    /// committed, which may have been acknowledged [default: true].
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    apply_uncommitted: Option<bool>,
     /// With etcd's data directory or its file member/snap/db: the directory of its write-ahead log [default:
     /// member/wal]. No effect with a snapshot.
     #[arg(long, env = "ETCD_WAL_DIR", value_name = "DIR")]
@@ -86,12 +86,12 @@ pub(crate) struct RestoreSettings {
     pub(crate) file: PathBuf,
     /// Directory of etcd's write-ahead log (`--wal-dir`), if it is not inside etcd's data directory.
     pub(crate) wal_dir: Option<PathBuf>,
-    /// Amount by which the restore raises the key-value revision (`--bump-revision`), or 0 to leave it unchanged.
-    pub(crate) bump_revision: u64,
+    /// Amount by which the restore raises the key-value revision (`--bump-revision`).
+    pub(crate) bump_revision: Option<u64>,
     pub(crate) skip_hash_check: bool,
     /// Whether a restore from etcd's data directory also applies the log entries that the etcd member had not seen
     /// committed (`--apply-uncommitted`).
-    pub(crate) apply_uncommitted: bool,
+    pub(crate) apply_uncommitted: Option<bool>,
     /// Whether `--initial-memory-map-size` was given.
     pub(crate) has_memory_map_size: bool,
     /// Path of the data directory to create.
@@ -107,7 +107,7 @@ impl RestoreArgs {
     /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(crate) fn settings(self) -> Result<RestoreSettings, ArgsError> {
         self.cluster.name()?;
-        match (self.bump_revision, self.mark_compacted) {
+        match (self.bump_revision.unwrap_or(0), self.mark_compacted) {
             (0, true) => {
                 return Err(ArgsError::new(
                     "mark-compacted",

@@ -72,6 +72,9 @@ pub(crate) struct MirrorArgs {
     /// overwrite keys that differ. Applies to the first comparison only.
     #[arg(long)]
     overwrite: bool,
+    /// Report `0 revisions behind` even if the destination has users, roles or permissions that the source lacks.
+    #[arg(long)]
+    pub(crate) skip_auth_check: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
     #[arg(long, value_name = "KEY")]
     position: Option<String>,

@@ -47,7 +47,8 @@ pub(crate) fn read(
     read_file: impl FnOnce(&Path) -> Result<Vec<UserSuppliedFlagValue>, String>,
 ) -> Result<ParsedFlags, clap::Error> {
     let from_command_line = command_line::parse_flags(words)?;
-    let (from_environment, unknown_variables) = environment::parse_variables(variables);
+    let variables = Vec::from_iter(variables);
+    let (from_environment, unknown_variables) = environment::parse_variables(variables.clone());
     let mut warnings = Vec::new();
     let names_file =
         |given: &&UserSuppliedFlagValue| given.flag.name == CONFIG_FILE && !given.value.is_empty();
@@ -69,7 +70,13 @@ pub(crate) fn read(
             "ignoring unknown variables",
             unknown_variables,
         ));
-        MergedFlagValues::new([from_environment, from_command_line])?
+        let merged = MergedFlagValues::new([from_environment, from_command_line])?;
+        if let Some(reason) =
+            environment::find_misspelt(&variables, |name| merged.get(name).is_some())
+        {
+            return Err(usage_error(reason));
+        }
+        merged
     };
     warnings.extend(format_warning(
         "ignoring flags that have no effect",

@@ -270,3 +270,36 @@ fn config_file_disables_flags_and_environment_variables() {
         ]
     );
 }
+
+#[test]
+fn variable_that_nearly_names_an_unset_data_directory_or_security_setting_is_refused() {
+    for (variable, flag) in [
+        ("ETCD_DATADIR", "--data-dir"),
+        ("ETCD_DATA_DRI", "--data-dir"),
+        ("ETCD_DATA_DIRECTORY", "--data-dir"),
+        ("etcd_data_dir", "--data-dir"),
+        ("GATEHOUSE_DATA_DIR", "--data-dir"),
+        ("ETCD_CERTFILE", "--cert-file"),
+        ("ETCD_CLIENT_CERTS_AUTH", "--client-cert-auth"),
+    ] {
+        assert_rejected(
+            "",
+            &[(variable, "true")],
+            &format!("{variable} does not set {flag}"),
+        );
+        read_all(&format!("{flag}=true"), &[(variable, "true")]).expect(variable);
+        read_all("", &[(variable, "false")]).expect(variable);
+    }
+    for other in [
+        "CONF_FILE",
+        "PORT",
+        "CA_CERT_FILE",
+        "LOG_FILE",
+        "BASE_DIR",
+        "DATA_PORT",
+        "CERT_DIR",
+        "WAL_DIR",
+    ] {
+        read_all("", &[(&format!("ETCD_{other}"), "x")]).expect(other);
+    }
+}

@@ -1,6 +1,7 @@
 //! The event loop: the single task that owns raft and the state. Each iteration drains the queued events, so that
 //! proposals share a transaction and a sync. It then processes raft's `Ready` in [`EventLoop::process_ready`].
 
+mod batches;
 mod defragment;
 mod members;
 mod preconditions;
@@ -11,7 +12,7 @@ mod status;
 mod sweep;
 mod tick;
 
-use super::apply::{AppliedBatchResults, LogEntryApplier, SLOW_APPLY};
+use super::apply::{AppliedBatchResults, LogEntryApplier};
 use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
@@ -22,7 +23,7 @@ use super::failure::MemberError;
 use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
 use super::peer::PeerTransport;
-use super::peer::background_heartbeats::{BackgroundHeartbeats, follower_busy_time};
+use super::peer::background_heartbeats::follower_busy_time;
 use super::peer::guard;
 use super::peer::histories::PeerHistories;
 use super::proposal::ProposalTracker;
@@ -39,7 +40,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_apply, drop_in_background, wait_for_reads};
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
-use raft::eraftpb::{Entry, Message, MessageType};
+use raft::eraftpb::{Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -396,63 +397,6 @@ impl EventLoop {
         }
     }
 
-    async fn apply(&mut self, committed: &[Entry]) -> Result<(), MemberError> {
-        let (term, leader) = (self.raft.raft.term, self.raft.raft.leader_id);
-        let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
-        let observer = self.observer.as_ref();
-        let mut heartbeats = None;
-        let results = self
-            .applier
-            .apply(committed, log, proposals, observer, || {
-                if !planted(Bug::DeletionStopsHeartbeats) {
-                    heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
-                }
-            })?;
-        assert!(
-            results.is_large_deletion == heartbeats.is_some()
-                || planted(Bug::DeletionStopsHeartbeats),
-            "heartbeats must continue during a large deletion"
-        );
-        // A denied deletion must not postpone the expiry of leases.
-        heartbeats.take_if(|_| results.keys_visited < tuning::large_deletion_keys());
-        let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
-        self.deferred
-            .sweeper
-            .count_written(&self.applier.state, rows);
-        charge_apply(self.raft.raft.id, rows + results.rows_read).await;
-        // Only deleted keys take long to publish.
-        if heartbeats.is_some() && !has_deleted_many_keys(&results) {
-            self.end_long_step(heartbeats.take());
-        }
-        self.apply_conf_changes(&results.conf_changes)?;
-        if !results.conf_changes.is_empty() && !self.applier.state.is_removed(self.raft.raft.id) {
-            self.sync_commit_index().await?;
-        }
-        if cfg!(simulated) && results.includes_membership_change {
-            self.check_raft_membership();
-        }
-        // Publish before responding, so that a caller sees its own write in every later view.
-        self.publish(results).await?;
-        self.end_long_step(heartbeats);
-        Ok(())
-    }
-
-    /// Stops the `heartbeats` that were sent during a long step of the event loop, if there were any. The lease renewals
-    /// that have waited for the step get time to reach the log.
-    fn end_long_step(&mut self, heartbeats: Option<BackgroundHeartbeats>) {
-        let Some(duration) = heartbeats.map(BackgroundHeartbeats::stop) else {
-            return;
-        };
-        self.lease_keeper.member_was_busy(duration);
-        if duration > SLOW_APPLY {
-            let ms = duration.as_millis();
-            tracing::warn!(
-                ms,
-                "calls had to wait for a large deletion or the end of a defragmentation"
-            );
-        }
-    }
-
     async fn publish(&mut self, results: AppliedBatchResults) -> Result<(), MemberError> {
         if !results.applied {
             return Ok(());
@@ -586,10 +530,4 @@ impl EventLoop {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))
     }
-}
-
-fn has_deleted_many_keys(results: &AppliedBatchResults) -> bool {
-    let writes = results.effects.iter().flat_map(|entry| &entry.writes);
-    let mut deletions = writes.filter(|write| write.deletes_key());
-    deletions.nth(tuning::large_deletion_keys() - 1).is_some()
 }

@@ -7,7 +7,7 @@ use crate::node::recovery::apply_log;
 use crate::observer::NoopObserver;
 use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
-use crate::storage::{BackupStream, CommitDurability, LoadedStore, Storage};
+use crate::storage::{BackupStream, CommitDurability, LoadedStore, ReadOnlyStore, Storage};
 
 /// Creates a backup from `copy`, which is a copy of the disk of a stopped member. Afterwards, `copy` must not be used
 /// to start a member.
@@ -20,13 +20,18 @@ use crate::storage::{BackupStream, CommitDurability, LoadedStore, Storage};
 pub async fn back_up(copy: &Disk) -> Result<BackupStream, MemberError> {
     // The ids are unknown here and are read from the store.
     let (storage, loaded, _) = open_as((0, 0), (&[], Version::OLDEST), false, copy).await?;
-    blocking(|| {
-        apply_all(&storage, loaded)?;
-        BackupStream::new(storage.snapshot()?).map_err(MemberError::Disk)
-    })
+    blocking(|| apply_all(&storage, loaded))
 }
 
-fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> {
+/// Like [`back_up`], for the member's own files.
+///
+/// # Errors
+/// Returns an error if the store cannot be read, or its log cannot be applied.
+pub fn back_up_read_only(store: ReadOnlyStore) -> Result<BackupStream, MemberError> {
+    apply_all(&store.storage, store.loaded)
+}
+
+fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<BackupStream, MemberError> {
     let mut state = State::restore(loaded.image);
     apply_log(
         storage,
@@ -37,5 +42,5 @@ fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> 
     )?;
     storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
     storage.begin(CommitDurability::Synced)?.commit()?;
-    Ok(())
+    BackupStream::new(storage.snapshot()?).map_err(MemberError::Disk)
 }

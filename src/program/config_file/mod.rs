@@ -59,6 +59,18 @@ pub(crate) fn read(
             (_, None) => given.extend(file.top_level_input(entry, &key)?),
         }
     }
+    if !given
+        .iter()
+        .any(|it| it.name == "data-dir" && !it.value.is_empty())
+        && let Some(entry) = unknown_keys::data_dir_key(&entries)
+    {
+        let reason = format!(
+            "'{}' does not set the data directory: write 'data-dir' at the top level, or remove the key if the data is \
+             in the default directory",
+            entry.key.escape_debug()
+        );
+        return Err(file.error(entry.location, &reason));
+    }
     remove_superseded_keys(&mut given, warnings);
     given.extend(default_advertise_urls(&given));
     Ok(given)

@@ -379,3 +379,19 @@ fn unknown_config_key_resembling_a_security_setting_is_an_error() {
         assert!(error.contains("looks like a security setting"), "{error}");
     }
 }
+
+#[test]
+fn key_that_nearly_names_an_unset_data_directory_is_refused() {
+    for text in [
+        "data_dir: /a",
+        "dataDir: /a",
+        "data-dri: /a",
+        "data-directory: /a",
+        "etcd:\n  data-dir: /a",
+    ] {
+        let error = read_bytes(text.as_bytes()).unwrap_err();
+        assert!(error.contains("does not set the data directory"), "{error}");
+        assert_parses_to(&format!("{text}\ndata-dir: /b"), &[("data-dir", "/b")]);
+    }
+    assert_parses_to("data_dir:", &[]);
+}

@@ -5,6 +5,7 @@
 
 use super::blocks;
 use super::yaml::{YamlEntry, YamlValue};
+use crate::args::similar_names::{self, DATA_DIR_NAMES};
 use crate::args::table;
 
 /// Words that suggest a security setting if they occur in an unknown key of the configuration file.
@@ -27,9 +28,6 @@ const SECURITY_WORDS: [&str; 12] = [
 /// example, a known key of eight characters tolerates two typos. The tolerance depends on the length, because short
 /// keys would otherwise match unrelated words.
 const CHARACTERS_PER_ERROR: usize = 4;
-
-/// Maximum number of typos (edit distance) with which an unknown configuration key still matches a known key.
-const ERRORS_MAX: usize = 2;
 
 /// Whether an unknown key of the configuration file appears to enable a security setting. The guess is based on the
 /// key's name and on the names of the keys nested in it.
@@ -71,19 +69,15 @@ fn security_keys() -> impl Iterator<Item = &'static str> {
     table::security_flag_names().chain(blocks::security_keys())
 }
 
-/// Returns the name in `known` that has the smallest edit distance to `key`, or `None` if no name is close enough.
-/// Separators are ignored, so that `certfile` and `cert_file` match `cert-file`.
 fn closest(key: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
-    let letters = |key: &str| key.replace(['-', '_', ' ', '.'], "");
-    let key = letters(key);
-    let similar = known.filter_map(|name| {
-        let other = letters(name);
-        let errors_max = ERRORS_MAX.min(other.len() / CHARACTERS_PER_ERROR);
-        if key.len().abs_diff(other.len()) > errors_max {
-            return None;
-        }
-        let errors = strsim::osa_distance(&key, &other);
-        (errors <= errors_max).then_some((errors, name))
-    });
-    similar.min().map(|(_, name)| name)
+    similar_names::closest(key, known, CHARACTERS_PER_ERROR)
+}
+
+/// Returns a key among `entries`, or nested in them, that has a value and appears to name the data directory.
+pub(super) fn data_dir_key(entries: &[YamlEntry]) -> Option<&YamlEntry> {
+    entries.iter().find_map(|entry| match &entry.value {
+        YamlValue::Mapping(inner) => data_dir_key(inner),
+        value if is_off(value) => None,
+        _ => closest(&entry.key.to_lowercase(), DATA_DIR_NAMES.into_iter()).map(|_| entry),
+    })
 }

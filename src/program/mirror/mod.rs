@@ -7,7 +7,7 @@ use super::output::print_line;
 use super::signals;
 use crate::args::commands::mirror::MirrorArgs;
 use crate::args::usage::usage_error;
-use gatehouse::mirror::Mirror;
+use gatehouse::mirror::{AccessComparison, Mirror};
 use progress::ProgressReporter;
 use std::cell::RefCell;
 use std::time::Duration;
@@ -19,9 +19,11 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the mirror until it receives a stop signal or hits a permanent error.
 pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
+    let compares_access = !args.skip_auth_check;
     let settings = args
         .settings()
         .unwrap_or_else(|error| usage_error(error).exit());
+    let access = AccessComparison::new(&settings).unwrap_or_else(|error| usage_error(error).exit());
     let mirror = Mirror::new(settings).unwrap_or_else(|error| usage_error(error).exit());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -30,12 +32,14 @@ pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     runtime.block_on(async {
         let (stop, stopped) = watch::channel(false);
         signals::listen(stop).map_err(ProgramError::Runtime)?;
-        let progress = RefCell::new(ProgressReporter::new());
+        let progress = RefCell::new(ProgressReporter::new(compares_access));
         let report = |report| progress.borrow_mut().report(report);
+        let report_access = |verdict, began| progress.borrow_mut().report_access(verdict, began);
         let copied = tokio::select! {
             biased;
             () = wait_for_stop(&stopped, &progress) => Ok(()),
             reason = mirror.run(&report) => Err(reason),
+            never = access.run(&report_access), if compares_access => match never {},
         };
         let line = progress.borrow().finish();
         copied.map_err(ProgramError::Mirror)?;

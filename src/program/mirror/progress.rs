@@ -1,6 +1,8 @@
 //! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
-use gatehouse::mirror::{MEASUREMENT_AGE_MAX, MirrorPhase, MirrorProgress, MirrorReport};
+use gatehouse::mirror::{
+    AccessVerdict, MEASUREMENT_AGE_MAX, MirrorPhase, MirrorProgress, MirrorReport,
+};
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -10,6 +12,9 @@ const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Maximum number of conflicts whose keys are printed in one `LOG_INTERVAL`. All conflicts are counted.
 const CONFLICT_LINES_MAX: u32 = 100;
+
+/// Maximum number of differences between the clusters' users and roles that one message lists.
+const DIFFERENCES_MAX: usize = 20;
 
 /// Prints the progress of a `gatehouse mirror` run to standard error.
 pub(super) struct ProgressReporter {
@@ -22,10 +27,13 @@ pub(super) struct ProgressReporter {
     conflict_lines: (Instant, u32),
     /// The error that was last printed. It is kept so that the same error is not printed twice in a row.
     last_error: Option<String>,
+    compares_access: bool,
+    /// The latest comparison of users and roles and the time at which it began, unless it is outdated.
+    access: Option<(AccessVerdict, Instant)>,
 }
 
 impl ProgressReporter {
-    pub(super) fn new() -> ProgressReporter {
+    pub(super) fn new(compares_access: bool) -> ProgressReporter {
         ProgressReporter {
             is_terminal: stderr().is_terminal(),
             progress: MirrorProgress::default(),
@@ -33,6 +41,8 @@ impl ProgressReporter {
             logged: Instant::now(),
             conflict_lines: (Instant::now(), 0),
             last_error: None,
+            compares_access,
+            access: None,
         }
     }
 
@@ -74,6 +84,25 @@ impl ProgressReporter {
         }
     }
 
+    pub(super) fn report_access(&mut self, verdict: AccessVerdict, began: Instant) {
+        let is_new = self.access.as_ref().map(|(last, _)| last) != Some(&verdict);
+        if let (true, AccessVerdict::Wider(differences)) = (is_new, &verdict) {
+            let listed = differences[..differences.len().min(DIFFERENCES_MAX)].join(", ");
+            let more = if differences.len() > DIFFERENCES_MAX {
+                ", and more"
+            } else {
+                ""
+            };
+            self.print_message(&format!(
+                "unlike the source, the destination has {listed}{more}; change it there, or use --skip-auth-check if \
+                 that is intended"
+            ));
+        }
+        let before = self.line();
+        self.access = (began.elapsed() < MEASUREMENT_AGE_MAX).then_some((verdict, began));
+        self.print_progress(self.line() != before);
+    }
+
     /// Stops showing a lag that is outdated. Returns the time at which the lag that is still shown was measured.
     pub(super) fn withdraw_if_outdated(&mut self) -> Option<Instant> {
         let MirrorPhase::Following { measured, .. } = self.progress.phase else {
@@ -83,7 +112,12 @@ impl ProgressReporter {
             self.is_outdated = true;
             self.print_progress(true);
         }
-        (!self.is_outdated).then_some(measured)
+        let compared = self.access.as_ref().map(|(_, began)| *began);
+        if compared.is_some_and(|began| began.elapsed() >= MEASUREMENT_AGE_MAX) {
+            self.access = None;
+            self.print_progress(true);
+        }
+        (!self.is_outdated).then(|| compared.map_or(measured, |began| began.min(measured)))
     }
 
     /// Ends the progress line on a terminal, and returns its text.
@@ -95,9 +129,23 @@ impl ProgressReporter {
     }
 
     fn line(&self) -> String {
-        match self.is_outdated {
-            true => "waiting for the clusters: the lag is unknown".to_owned(),
-            false => self.progress.to_string(),
+        let (progress, verdict) = (
+            self.progress,
+            self.access.as_ref().map(|(verdict, _)| verdict),
+        );
+        let is_zero = matches!(progress.phase, MirrorPhase::Following { behind: 0, .. });
+        match verdict {
+            _ if self.is_outdated => "waiting for the clusters: the lag is unknown".to_owned(),
+            _ if !is_zero || !self.compares_access => progress.to_string(),
+            Some(AccessVerdict::NoWider) => progress.to_string(),
+            Some(AccessVerdict::Denied) => {
+                format!("{progress}; users and roles not compared, which needs the role root")
+            }
+            Some(AccessVerdict::Wider(_)) => {
+                "following: the keys are copied, but the destination allows more than the source"
+                    .to_owned()
+            }
+            None => "following: the keys are copied; comparing users and roles".to_owned(),
         }
     }
 

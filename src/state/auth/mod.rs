@@ -19,7 +19,7 @@ pub(super) use authorize::KeyAccess;
 pub(super) use role::permissions_of;
 pub(crate) use role::{merge_role_rows, role_row};
 
-use super::command::{Permission, SimpleTokenId};
+use super::command::{Op, Permission, SimpleTokenId};
 use super::digest;
 use super::effects::ApplyEffects;
 use super::maintenance_role::MaintenanceRoleSet;
@@ -111,6 +111,10 @@ impl AuthStore {
             permissions.set_user(name, None, Some(user), &self.roles);
         }
         permissions
+    }
+
+    pub(super) fn bytes_replaced_by(&self, op: &Op, limit: usize) -> usize {
+        self.permissions.bytes_replaced_by(op, limit)
     }
 
     pub(super) fn has_outdated_permissions(&self) -> bool {

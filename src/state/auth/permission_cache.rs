@@ -2,7 +2,7 @@
 //! It corresponds to etcd's unified cache (`server/auth/range_perm_cache.go`), but is updated incrementally: a change
 //! touches only the affected users.
 
-use super::super::command::{KeyAndRangeEnd, PermissionKind};
+use super::super::command::{KeyAndRangeEnd, Op, PermissionKind};
 use super::super::key_range::KeyUpperBound;
 use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{ROOT, RoleName, UserName};
@@ -52,6 +52,35 @@ impl PermissionCache {
             .flatten()
             .cloned()
             .collect()
+    }
+
+    /// Estimates the memory that an earlier copy of the cache keeps alive after `op`. It stops counting at `limit` bytes.
+    pub(super) fn bytes_replaced_by(&self, op: &Op, limit: usize) -> usize {
+        // The tree nodes that lead to a user, and one interval in half-empty nodes.
+        const USER_BYTES: usize = 16 << 10;
+        const INTERVAL_BYTES: usize = 256;
+        let of_user = |name| {
+            let intervals =
+                |it: &UserPermissions| it.read.interval_count() + it.write.interval_count();
+            USER_BYTES + self.of(name).map_or(0, intervals) * INTERVAL_BYTES
+        };
+        match op {
+            Op::UserDelete(user)
+            | Op::UserChangePassword(user, ..)
+            | Op::UserGrantRole(user, _)
+            | Op::UserRevokeRole(user, _) => of_user(user),
+            Op::RoleDelete(role)
+            | Op::RoleGrantPermission(role, _)
+            | Op::RoleRevokePermission(role, _) => {
+                let holders = self.holders.get(role).into_iter().flatten();
+                USER_BYTES
+                    + holders
+                        .take(limit.div_ceil(USER_BYTES))
+                        .map(of_user)
+                        .sum::<usize>()
+            }
+            _ => USER_BYTES,
+        }
     }
 
     /// Rebuilds the cached permissions of one user. `before` is the old record (`None` for a new user), and `user` is

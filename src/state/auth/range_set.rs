@@ -38,6 +38,10 @@ impl IntervalStartKey {
 }
 
 impl RangeSet {
+    pub(super) fn interval_count(&self) -> usize {
+        self.intervals.len()
+    }
+
     /// Adds the keys of `range` to the set, and merges the intervals that `range` overlaps or adjoins. This takes
     /// amortised logarithmic time. One call may merge many intervals, but merging removes them, so the cost is paid
     /// only once per inserted interval.

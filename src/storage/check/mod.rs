@@ -3,7 +3,7 @@
 
 mod offline;
 
-pub use offline::{DataDirCheckError, DataDirSummary, check_data_dir};
+pub use offline::{DataDirCheckError, DataDirSummary, ReadOnlyStore, check_data_dir};
 
 use super::blobs::split;
 use super::row_checksum::{ChecksummedTable, PrintableRedbKey, verify_checksum};

@@ -1,9 +1,11 @@
-//! Checks the data directory of a stopped member. The store is opened and recovered as at a start, but in memory.
+//! Opens and checks the data directory of a stopped member. The store is opened and recovered as at a start, but in memory.
 
 use crate::platform::{DataFile, Disk, OverlayFile};
 use crate::state::Version;
 use crate::storage::commit_counter::DatabaseCommitCounterReadResult;
-use crate::storage::{DatabaseCommitCounter, Storage, StorageError, StoreOpenOrCreateOptions};
+use crate::storage::{
+    DatabaseCommitCounter, LoadedStore, Storage, StorageError, StoreOpenOrCreateOptions,
+};
 use std::io;
 use std::path::Path;
 
@@ -67,32 +69,7 @@ impl From<StorageError> for DataDirCheckError {
 /// # Errors
 /// Returns [`DataDirCheckError::Damaged`] with the first damage. Any other error means that nothing was checked.
 pub fn check_data_dir(data_dir: &Path) -> Result<DataDirSummary, DataDirCheckError> {
-    data_dir.metadata().map_err(DataDirCheckError::Open)?;
-    let path = |file: DataFile| data_dir.join(file.name());
-    let open = |file| {
-        OverlayFile::open(&path(file)).map_err(|error| match error.kind() {
-            io::ErrorKind::WouldBlock => DataDirCheckError::InUse,
-            _ => DataDirCheckError::Open(error),
-        })
-    };
-    let store = open(DataFile::Store)?;
-    let (journal, blobs) = (open(DataFile::Journal)?, open(DataFile::Blobs)?);
-    let counter = Disk::file(path(DataFile::Store)).register();
-    let counter = DatabaseCommitCounter::read(&counter).map_err(DataDirCheckError::Open)?;
-    // A member that has not created its store yet has a journal, but no commit counter.
-    if counter == DatabaseCommitCounterReadResult::Missing && !path(DataFile::Store).exists() {
-        return Err(DataDirCheckError::NoStore);
-    }
-    let any_member = StoreOpenOrCreateOptions {
-        cluster_id: 0,
-        member_id: 0,
-        members: &[],
-        version: Version::OLDEST,
-        may_create: false,
-        new_store_id: 0,
-        counter: Some(counter),
-    };
-    let (storage, loaded) = Storage::open(store, journal, blobs, &any_member, CACHE_BYTES)?;
+    let ReadOnlyStore { storage, loaded } = ReadOnlyStore::open(data_dir)?;
     storage.verify_large_values()?;
     Ok(DataDirSummary {
         cluster_id: loaded.cluster_id,
@@ -101,4 +78,46 @@ pub fn check_data_dir(data_dir: &Path) -> Result<DataDirSummary, DataDirCheckErr
         applied_index: loaded.image.meta.applied_index,
         revision: loaded.image.meta.kv_revision,
     })
+}
+
+/// The store of a stopped member. Writes to it stay in memory, and no member can start while it is open.
+pub struct ReadOnlyStore {
+    pub(crate) storage: Storage,
+    pub(crate) loaded: LoadedStore,
+}
+
+impl ReadOnlyStore {
+    /// Opens the store in `data_dir`.
+    ///
+    /// # Errors
+    /// Returns an error if a member could not start with these files.
+    pub fn open(data_dir: &Path) -> Result<ReadOnlyStore, DataDirCheckError> {
+        data_dir.metadata().map_err(DataDirCheckError::Open)?;
+        let path = |file: DataFile| data_dir.join(file.name());
+        let open = |file| {
+            OverlayFile::open(&path(file)).map_err(|error| match error.kind() {
+                io::ErrorKind::WouldBlock => DataDirCheckError::InUse,
+                _ => DataDirCheckError::Open(error),
+            })
+        };
+        let store = open(DataFile::Store)?;
+        let (journal, blobs) = (open(DataFile::Journal)?, open(DataFile::Blobs)?);
+        let counter = Disk::file(path(DataFile::Store)).register();
+        let counter = DatabaseCommitCounter::read(&counter).map_err(DataDirCheckError::Open)?;
+        // A member that has not created its store yet has a journal, but no commit counter.
+        if counter == DatabaseCommitCounterReadResult::Missing && !path(DataFile::Store).exists() {
+            return Err(DataDirCheckError::NoStore);
+        }
+        let any_member = StoreOpenOrCreateOptions {
+            cluster_id: 0,
+            member_id: 0,
+            members: &[],
+            version: Version::OLDEST,
+            may_create: false,
+            new_store_id: 0,
+            counter: Some(counter),
+        };
+        let (storage, loaded) = Storage::open(store, journal, blobs, &any_member, CACHE_BYTES)?;
+        Ok(ReadOnlyStore { storage, loaded })
+    }
 }

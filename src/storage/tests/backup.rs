@@ -121,7 +121,8 @@ fn v3_data_survives_backup_and_restore() {
         meta: StateMeta {
             generation: after.meta.generation,
             digest: after.meta.digest,
-            ..before.meta.restored()
+            history: after.meta.history,
+            ..before.meta.restored(true)
         },
         users: before.users.into_iter().map(user).collect(),
         roles: after.roles.clone(),

@@ -82,7 +82,7 @@ const SERVER: &ModuleLayerTable = &[
     ("platform", &["planted", "preemption"]),
     ("metrics", &["platform", "state"]),
     ("wire", &["pb", "state"]),
-    ("mirror", &["pb", "planted", "platform", "tuning"]),
+    ("mirror", &["pb", "planted", "platform", "state", "tuning"]),
     (
         "audit",
         &[

@@ -62,5 +62,7 @@ pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
     };
     if rng.chance(sequence_share(profile)) {
         plan.checks.push(rng.one_of(sequences));
+    } else if profile == FuzzProfile::Disk && rng.chance(SHARE) {
+        plan.checks.push(ExtraCheck::RecoverySequence);
     }
 }

@@ -42,6 +42,8 @@ pub enum ExtraCheck {
     BackupSequence,
     /// The limits on the size of a role and on staleness hold (P34).
     LimitSequence,
+    /// Members that return from a recovery with the wrong data lose nothing and undo nothing (P34).
+    RecoverySequence,
 }
 
 impl ExtraCheck {

@@ -319,9 +319,15 @@ impl ReferenceModel {
     }
 
     /// Applies the log entry that `--force-new-cluster` writes at log index `index`. The member `survivor` becomes the
-    /// only member of the cluster, and all tokens become invalid. The auth revision jumps to `auth_revision`, a value
-    /// that the member chose.
-    pub(crate) fn force_new_cluster(&mut self, index: u64, survivor: u64, auth_revision: u64) {
+    /// only member of the cluster, and all tokens become invalid. The auth revision and the key-value revision jump to
+    /// values that the member chose.
+    pub(crate) fn force_new_cluster(
+        &mut self,
+        index: u64,
+        survivor: u64,
+        (auth_revision, revision): (u64, i64),
+    ) {
+        self.keys.skip_to(revision);
         self.accounts.start_epoch_at(auth_revision);
         self.passwords.record_floor(index, &self.accounts);
         self.tokens.invalidate_user_tokens(None, index);

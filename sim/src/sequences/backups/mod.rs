@@ -87,7 +87,7 @@ fn variant(model: &KeyModel, number: u8) -> KeyModel {
     model
 }
 
-/// `docs/design.md`: by the digest, "the cluster detects members that were restored from different files".
+/// `docs/design.md`: "Members of different histories exchange no vote, entry or snapshot".
 async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     let (model, running) = (random_model(rng), rng.one_of(&[2, 3, 3]));
     let (variants, checks_at_start) =
@@ -105,13 +105,10 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         member.restore_directory([&disk; 4]);
         member.spawn();
     }
-    let votes = |number: &u8| variants.iter().filter(|it| *it == number).count();
-    // `docs/design.md`: "a starting member serves once a majority has the same digest, and exits if too many voters
-    // disagree".
-    let errors: &[&str] = match votes(&variants[0]) {
-        1 if checks_at_start && running == 3 => &["the data of this member is corrupt"],
-        1 if checks_at_start => &["does not become ready"],
-        _ => &[],
+    let errors: &[&str] = match variants[1..].contains(&variants[0]) {
+        true => &[],
+        false if running == 3 => &["belongs to another history"],
+        false => &["does not become ready"],
     };
     if expect_errors(cluster.members[0].wait_until_ready().await, errors)?.is_none() {
         return Ok(());
@@ -122,30 +119,13 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         session.read_all(false).await?,
         variant(&model, variants[0]).values(),
     )?;
-    let mut index = 0;
-    for check in 1..=3 {
-        cluster.step(format_args!("wait for corruption check {check}"));
-        sleep_until(start + CHECK_INTERVAL * check + CHECK_INTERVAL / 2).await;
-        // `docs/design.md`: "If the digests differ and none has a majority of the voters, the leader raises the CORRUPT
-        // alarm for all members that answered." If a voter did not answer, it does so "only if the next check also
-        // finds different digests and no majority".
-        let suspects = (1..)
-            .zip(variants)
-            .filter(|(_, number)| votes(number) == 1 && (running == 3 || check > 1));
-        let before = std::mem::replace(&mut index, session.member_status().await?.raft_index);
-        let alarms = session.alarm(pb::AlarmRequest::default()).await?;
-        let alarms = Vec::from_iter(alarms.iter().map(|it| (it.member_id, it.alarm())));
-        expect(
-            "the alarms",
-            alarms,
-            suspects
-                .map(|(id, _)| (id, pb::AlarmType::Corrupt))
-                .collect(),
-        )?;
-        if check == 3 {
-            expect("the last index, without new alarms", index, before)?;
-        }
-    }
+    cluster.step("wait for two corruption checks");
+    sleep_until(start + CHECK_INTERVAL * 5 / 2).await;
+    expect(
+        "the alarms",
+        session.alarm(pb::AlarmRequest::default()).await?,
+        Vec::new(),
+    )?;
     cluster.step("grant the restored role, and ask for a backup");
     // `docs/auth.md`: a role from etcd is "an ordinary role, also after the upgrade".
     session.add_user("user", false).await?;

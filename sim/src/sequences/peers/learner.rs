@@ -200,6 +200,7 @@ impl Learner<'_> {
             messages: vec![encode(&answer)],
             sender: self.id,
             sender_url: url(LEARNER_PORT),
+            history: None,
         });
     }
 

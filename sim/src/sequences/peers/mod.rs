@@ -343,5 +343,6 @@ fn frame(message: &Message) -> pb::RaftFrame {
         messages: vec![encode(message)],
         sender: LEADER,
         sender_url: url(LEADER_PORT),
+        history: None,
     }
 }

@@ -66,7 +66,7 @@ where
         };
         let oldest = self.stream.oldest_revision(watch.number, &view);
         // A client that has seen a skipped revision may have got events that a recovery has lost.
-        let oldest = oldest.max(view.state.end_of_skip(from - 1).unwrap_or(0));
+        let oldest = oldest.max(view.state.end_of_skip(from.saturating_sub(1)).unwrap_or(0));
         let header = self.api.view_header(&view);
         if from < oldest {
             self.end(id);

@@ -10,6 +10,7 @@ use crate::record::{Op, ReceivedWatchEvent, Reply, ReturnedKeyValue};
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// One version of a key, written at one revision. If the version holds no key-value pair, it is a tombstone: the key
@@ -28,6 +29,8 @@ pub(crate) struct Keyspace {
     /// Revision of the last compaction, which is the oldest revision that can still be read. It is -1 if there has been
     /// no compaction.
     compacted: i64,
+    /// The revisions that a forced new cluster has skipped. It has continued at the end of the range.
+    skipped: Range<i64>,
     keys: OrdMap<Text, Vector<KeyVersion>>,
     pub(super) leases: LeaseTable,
     /// XOR of the hashes of all versions of all keys.
@@ -39,6 +42,7 @@ impl Default for Keyspace {
         Keyspace {
             revision: 1,
             compacted: -1,
+            skipped: 0..0,
             keys: OrdMap::new(),
             leases: LeaseTable::default(),
             versions_hash: 0,
@@ -60,7 +64,23 @@ impl Keyspace {
     /// Compacts the keyspace, so that `revision` becomes the oldest revision that clients can read. The model still
     /// keeps the older versions of the keys, because the checker needs them to verify earlier watch events.
     pub(super) fn compact(&mut self, revision: i64) {
-        self.compacted = revision;
+        self.compacted = self.end_of_skip(revision).unwrap_or(revision);
+    }
+
+    /// Continues at `revision`, if that is higher than the current one.
+    pub(super) fn skip_to(&mut self, revision: i64) {
+        self.skipped = self.revision + 1..revision;
+        self.revision = self.revision.max(revision);
+    }
+
+    /// If `revision` was skipped, returns the revision at which the cluster continued.
+    pub(crate) fn end_of_skip(&self, revision: i64) -> Option<i64> {
+        self.skipped.contains(&revision).then_some(self.skipped.end)
+    }
+
+    /// Whether a watch that is cancelled as compacted may name `revision` as the oldest one.
+    pub(crate) fn may_be_oldest(&self, revision: i64) -> bool {
+        revision == self.compacted || !self.skipped.is_empty() && revision == self.skipped.end
     }
 
     /// Returns a hash of the whole keyspace. The hash covers the current revision, the compacted revision, all versions
@@ -107,7 +127,9 @@ impl Keyspace {
     fn check_readable(&self, revision: i64) -> Result<(), Refusal> {
         match revision {
             at if at > self.revision => Err(Refusal::FutureRevision),
-            at if at > 0 && at < self.compacted => Err(Refusal::Compacted),
+            at if at > 0 && at < self.compacted || self.skipped.contains(&at) => {
+                Err(Refusal::Compacted)
+            }
             _ => Ok(()),
         }
     }

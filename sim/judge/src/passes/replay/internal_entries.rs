@@ -60,8 +60,9 @@ pub(super) fn apply(
         }
         ("auto-compact", _) => return compact(pass, findings, entry, Ok(())),
         (FORCE_NEW_CLUSTER_KIND, _) => {
-            let (survivor, revision) = (applied.member, applied.auth_revision);
-            pass.model.force_new_cluster(index, survivor, revision);
+            let revisions = (applied.auth_revision, applied.kv_revision);
+            pass.model
+                .force_new_cluster(index, applied.member, revisions);
         }
         // Lease checkpoints affect only the time of an expiry, and the other kinds do not affect the model.
         _ => {}

@@ -70,8 +70,8 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// entries that this cluster inherited.
     ///
     /// # Errors
-    /// Returns a violation of P25 (forced recovery) in three cases: the new cluster lost an entry that the restarted
-    /// member had applied, it accepted a token from before the recovery, or it reused an auth revision. Returns
+    /// Returns a violation of P25 (forced recovery) if the new cluster lost an entry that the restarted member had applied,
+    /// accepted an earlier token or reused an auth revision, or if former members served without a quorum. Returns
     /// `Undecided` if the new cluster cannot be checked.
     pub(crate) fn recovered_history(&self) -> Result<History, RunFinding> {
         if self.has_v2_calls {
@@ -92,6 +92,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         self.check_nothing_lost(shared_index)?;
         self.check_tokens_rejected(&start, &former_calls)?;
         self.check_auth_revision(&start)?;
+        self.check_former_members()?;
         Ok(History {
             header: self.history.header.clone(),
             events: self.recovered_events(&start, shared_index, &former_calls),
@@ -267,6 +268,46 @@ impl<'h> ForceNewClusterRecovery<'h> {
             self.survivor
         );
         Err(violation(&sentence, Subjects::at(&[self.survivor], None)))
+    }
+
+    /// Checks that former members answer no write and no linearizable read, unless enough of them have returned for a quorum.
+    fn check_former_members(&self) -> Result<(), RunFinding> {
+        let (former, events) = (self.former_members(), &self.history.events);
+        let removals = events.iter().filter_map(|event| match &event.what {
+            HistoryEventKind::Applied(it) if it.kind == "member-remove" && it.decision == "ok" => {
+                Some(it.index)
+            }
+            _ => None,
+        });
+        let removals = BTreeSet::from_iter(removals).len() as u64;
+        let smallest_quorum = self.history.header.members.saturating_sub(removals) / 2 + 1;
+        let (mut returned, mut pending) = (BTreeSet::new(), BTreeMap::new());
+        for event in &events[self.stopped_at..] {
+            match &event.what {
+                HistoryEventKind::Started { member, .. } if former.contains(member) => {
+                    returned.insert(*member);
+                }
+                HistoryEventKind::Invoke {
+                    call, member, op, ..
+                } if former.contains(member) && op.is_data() && !op.is_local() => {
+                    pending.insert(*call, (*member, &**op));
+                }
+                HistoryEventKind::Return {
+                    call,
+                    outcome: Outcome::Ok(_),
+                } if (returned.len() as u64) < smallest_quorum => {
+                    if let Some((member, op)) = pending.get(call) {
+                        let sentence = format!(
+                            "call {call} ({}) succeeded at the former member n{member}, although the former members had no quorum",
+                            describe_op(op)
+                        );
+                        return Err(violation(&sentence, vec![*call].into()));
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Rewrites the history's events so that they describe only the raft log that survived `--force-new-cluster`.

@@ -279,10 +279,16 @@ impl WatchChecker {
         let mut known = self.compactions.iter().rev();
         let compacted = known.find(|(index, _)| *index <= reached);
         let next = events::next_revision(first_revision(call).unwrap_or(0), &watched.changes);
-        compacted.is_some_and(|&(index, oldest)| {
-            next < oldest
-                || next == oldest && old_compactions::may_follow(pass.evidence, index, call)
-        })
+        let follows_lost_revision = pass
+            .model
+            .keys()
+            .end_of_skip(next.saturating_sub(1))
+            .is_some_and(|end| next < end);
+        follows_lost_revision
+            || compacted.is_some_and(|&(index, oldest)| {
+                next < oldest
+                    || next == oldest && old_compactions::may_follow(pass.evidence, index, call)
+            })
     }
 
     /// Returns a violation if a watch response is overdue: the client kept its watch open long enough, but the response

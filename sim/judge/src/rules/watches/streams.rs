@@ -88,9 +88,8 @@ pub(super) fn check(
 }
 
 fn check_revisions(states: &[&Keyspace], response: &WatchResponse) -> Option<WrongResponse> {
-    let mut compactions = states.iter().map(|keys| keys.compacted());
     if let Some(reported) = response.compact_revision
-        && !compactions.any(|revision| revision == reported)
+        && !states.iter().any(|keys| keys.may_be_oldest(reported))
     {
         let objection = format!("was told of a compaction at revision {reported}, which had none");
         return Some(("compact-revision", objection));

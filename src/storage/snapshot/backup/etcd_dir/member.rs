@@ -193,7 +193,7 @@ impl<F: Read + Seek> EtcdMemberData<F> {
                 (false, true) => warnings.push(format!("{entries} are applied, but may never have been committed")),
                 (false, false) => warnings.push(format!(
                     "it is unknown whether {entries} were committed. This member has not marked them as committed, \
-                     but they may have been acknowledged. They are not applied; --apply-uncommitted applies them"
+                     but they may have been acknowledged. They are not applied, because of --apply-uncommitted=false"
                 )),
             }
         }
