@@ -2,8 +2,10 @@
 
 use super::checked::Checked;
 use super::formats::with_row_checksum;
+use gatehouse::pb::gatehousepb as pb;
 use gatehouse::platform::{Disk, SimDisk};
 use gatehouse_clients::rng::Rng;
+use prost::Message as _;
 use prost::encoding::uint64;
 use redb::{
     ReadableTable as _, ReadableTableMetadata as _, Table, TableDefinition, WriteTransaction,
@@ -25,6 +27,22 @@ type Edited<T> = Result<T, Box<dyn Error>>;
 /// Makes one random edit on `disk`. Returns a part of the error with which the member must refuse to start.
 pub(super) async fn break_invariant(disk: &SimDisk, rng: &mut Rng) -> Checked<&'static str> {
     in_transaction(disk, |transaction| edit(transaction, rng)).await
+}
+
+/// Gives a restored store a fixed origin, so that members with different data take each other for one history.
+pub(super) async fn hide_origin(disk: &SimDisk) -> Checked {
+    in_transaction(disk, |transaction| {
+        let mut meta = transaction.open_table(META)?;
+        let stored = read(&meta, "state")?;
+        let mut state = pb::Meta::decode(&stored[..stored.len() - ROW_CHECKSUM_BYTES])?;
+        state.history.get_or_insert_default().origin = 1;
+        meta.insert(
+            "state",
+            &*with_row_checksum("meta", b"state", &state.encode_to_vec()),
+        )?;
+        Ok(())
+    })
+    .await
 }
 
 /// Turns the store into one of release 0.1.0 that stopped while it received a snapshot. Such a release does not keep

@@ -89,7 +89,9 @@ fn backup_role_permits_only_snapshots() {
     // An earlier release would deny those compactions, so it must not run on the restored data.
     let mut older = GatehouseCluster::prepare(1, &["--emulated-version=0.4"]);
     let member = &mut older.members[0];
-    assert!(run_to_exit(restore_command(member, &file)).status.success());
+    let mut restore = restore_command(member, &file);
+    restore.arg("--bump-revision=0");
+    assert!(run_to_exit(restore).status.success());
     member.start();
     assert!(!member.wait_for_exit().success());
     assert!(member.log().contains("its cluster has version 0.5.0"));

@@ -235,10 +235,15 @@ fn cluster_without_quorum_can_be_restored_from_a_single_data_directory() {
     // The temporary file's path is occupied by something that the command did not create.
     let occupied = old.directory().join("backup.db.part");
     fs::create_dir(&occupied).unwrap();
-    assert_failed(&save(&old.members[0].data_dir), "it exists already");
+    assert_failed(
+        &save(&old.members[0].data_dir),
+        "backup.db.part, which needs",
+    );
     fs::remove_dir(&occupied).unwrap();
+    // An interrupted command has left its file.
+    fs::write(&occupied, "incomplete").unwrap();
     let saved = save(&old.members[0].data_dir);
-    assert!(saved.status.success(), "{saved:?}");
+    assert!(saved.status.success() && !occupied.exists(), "{saved:?}");
 
     let mut new = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let restored = run_to_exit(restore_command(&new.members[0], &backup));

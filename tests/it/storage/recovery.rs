@@ -2,8 +2,10 @@
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
-use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse, run_to_exit};
 use crate::replication::members::{cluster_entry, join, member_rows, started_row};
+use crate::storage::backup::assert_failed;
+use gatehouse::pb::{authpb, etcdserverpb as pb};
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::Path;
@@ -161,16 +163,60 @@ fn force_new_cluster_works_with_a_different_member_name_and_address() {
 }
 
 #[test]
-fn force_new_cluster_flag_has_no_effect_on_a_member_without_data() {
-    let cluster = GatehouseCluster::start(2, &[FORCE]);
+fn force_new_cluster_flag_is_refused_without_data() {
+    let cluster = GatehouseCluster::prepare(1, &[FORCE]);
+    let member = &cluster.members[0];
+    assert_failed(&run_to_exit(member.command()), "found no data to recover");
+    assert!(!member.data_dir.exists());
+}
+
+#[test]
+fn first_start_that_fails_leaves_an_empty_directory() {
+    let cluster = GatehouseCluster::prepare(2, &["--initial-cluster-state=existing"]);
+    let member = &cluster.members[0];
+    assert_failed(&run_to_exit(member.command()), "cannot join the cluster");
+    assert_eq!(member.data_dir.read_dir().unwrap().count(), 0);
+}
+
+/// Each revocation replaces the cached permissions of all users.
+#[test]
+fn restart_needs_at_most_twice_the_memory_of_the_running_member() {
+    let mut cluster = GatehouseCluster::start_in_memory(&[]);
+    let member = &mut cluster.members[0];
+    let etcdctl = EtcdctlRunner::anonymous(&member.address());
+    let run = |command: String| assert_eq!(etcdctl.run(&command).code, 0, "{command}");
+    run("role add shared".to_owned());
+    (0..40).for_each(|key| run(format!("role grant-permission shared readwrite k{key}")));
+    block_on(async {
+        let client = GrpcTestClient::anonymous(&member.address());
+        for user in (0..500).map(|number| format!("u{number}")) {
+            let options = Some(authpb::UserAddOptions { no_password: true });
+            let add = pb::AuthUserAddRequest {
+                name: user.clone(),
+                options,
+                ..Default::default()
+            };
+            client.user_add(add).await.unwrap();
+            let role = "shared".to_owned();
+            client
+                .user_grant_role(pb::AuthUserGrantRoleRequest { user, role })
+                .await
+                .unwrap();
+        }
+    });
+    assert!(member.terminate().success());
+    member.start();
+    member.wait_until_ready(2);
+    (0..30).for_each(|key| run(format!("role revoke-permission shared k{key}")));
+    let running = member.memory_bytes("VmHWM");
+    member.kill();
+    member.start();
+    member.wait_until_ready(3);
+    let restarted = member.memory_bytes("VmHWM");
     assert!(
-        cluster.members[0]
-            .log()
-            .contains("found no store to recover")
+        restarted <= 2 * running,
+        "{restarted} bytes after {running}"
     );
-    let etcdctl = EtcdctlRunner::anonymous(&cluster.addresses());
-    assert_eq!(member_rows(&etcdctl).len(), 2);
-    assert!(cluster.members[0].log().contains("has no effect"));
 }
 
 fn reset_root_password(data_dir: &Path, input: &[u8]) -> Output {

@@ -52,18 +52,29 @@ fn member_starts_after_a_restore_without_cluster_flags() {
         &run_to_exit(member.command()),
         "a restore into it has not finished",
     );
+    fs::write(unfinished.join("notes"), "").unwrap();
     assert_failed(
         &restore(&snapshot, &member.data_dir, &[]),
-        "is not empty: it contains `restoring`",
+        "restoring/notes",
     );
+    fs::rename(unfinished.join("notes"), unfinished.join("member.redb")).unwrap();
+    let running = fs::File::open(&unfinished).unwrap();
+    running.lock().unwrap();
+    assert_failed(
+        &restore(&snapshot, &member.data_dir, &[]),
+        "another process is writing it",
+    );
+    drop(running);
     let sibling = format!("{}.restoring", member.data_dir.display());
-    fs::rename(unfinished, &sibling).unwrap();
+    fs::rename(&unfinished, &sibling).unwrap();
     assert_failed(&run_to_exit(member.command()), &sibling);
-    fs::remove_dir(sibling).unwrap();
+    fs::create_dir(&unfinished).unwrap();
+    fs::write(unfinished.join("member.redb"), "incomplete").unwrap();
 
     let output = restore(&snapshot, &member.data_dir, &[]);
     assert!(output.status.success(), "{output:?}");
     assert_eq!(fs::metadata(&member.data_dir).unwrap().ino(), volume);
+    assert!(!unfinished.exists() && !Path::new(&sibling).exists());
     for starts in 1..=2 {
         member.start();
         member.wait_until_ready(starts);
@@ -138,6 +149,26 @@ fn restore_with_bump_revision_flag_raises_the_store_revision() {
 }
 
 #[test]
+fn revision_jumps_after_a_restore_unless_the_bump_is_zero() {
+    for (flags, jumps) in [(&[][..], true), (&["--bump-revision=0"], false)] {
+        let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
+        let member = &mut cluster.members[0];
+        let restored = restore(&testdata_path("etcd/3.6.db"), &member.data_dir, flags);
+        assert!(restored.status.success(), "{restored:?}");
+        member.start();
+        member.wait_until_ready(1);
+        let written = block_on(async {
+            let client = GrpcTestClient::anonymous(&member.address());
+            client.logged_in("root", "rootpw").await.set("k", "v").await
+        });
+        assert_eq!(
+            written.unwrap().header.unwrap().revision > 1_000_000_000,
+            jumps
+        );
+    }
+}
+
+#[test]
 fn restore_with_skip_hash_check_accepts_a_wrong_checksum() {
     let cluster = GatehouseCluster::prepare(1, &[]);
     let (snapshot, data_dir) = (
@@ -169,8 +200,7 @@ fn restore_warns_of_each_flag_that_does_not_apply_to_its_source() {
         (&snapshot, "--apply-uncommitted", false),
         (&snapshot, "--initial-memory-map-size=1", false),
         (&snapshot, "--skip-hash-check", true),
-        (&database, "--apply-uncommitted", false),
-        (&database, "--skip-hash-check", false),
+        (&database, "--skip-hash-check", true),
     ]
     .into_iter()
     .enumerate()
@@ -183,6 +213,7 @@ fn restore_warns_of_each_flag_that_does_not_apply_to_its_source() {
         assert_eq!(stderr.contains(&warning), !has_effect, "{flag}: {stderr}");
     }
     let data_dir = directory.path().join("new");
+    assert_failed(&restore(&database, &data_dir, &[]), "it has no checksum");
     assert_failed(
         &restore(&database, &data_dir, &["--wal-dir=missing"]),
         "cannot read etcd's write-ahead log in missing",

@@ -7,6 +7,7 @@ mod incarnations;
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::cluster::{SequenceCluster, SequenceMember};
 use super::key_model::KeyModel;
+use super::store_edits::hide_origin;
 use crate::support::backup_file::{remarks_and_status, restored_state};
 use files::{Backup, ROLE, etcd_file, random_etcd_backup, random_legacy_backup, random_model};
 use gatehouse::pb::etcdserverpb as pb;
@@ -87,7 +88,7 @@ fn variant(model: &KeyModel, number: u8) -> KeyModel {
     model
 }
 
-/// `docs/design.md`: "Members of different histories exchange no vote, entry or snapshot".
+/// Starts members of one history whose data differ, as after undetected damage. The corruption checks must notice that.
 async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     let (model, running) = (random_model(rng), rng.one_of(&[2, 3, 3]));
     let (variants, checks_at_start) =
@@ -102,13 +103,17 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         let disk = member
             .restored_disk(&etcd_file(&variant(&model, *number)))
             .await?;
+        hide_origin(&disk).await?;
         member.restore_directory([&disk; 4]);
         member.spawn();
     }
-    let errors: &[&str] = match variants[1..].contains(&variants[0]) {
-        true => &[],
-        false if running == 3 => &["belongs to another history"],
-        false => &["does not become ready"],
+    let votes = |number: &u8| variants.iter().filter(|it| *it == number).count();
+    // `docs/design.md`: "a starting member serves once a majority has the same digest, and exits if too many voters
+    // disagree".
+    let errors: &[&str] = match votes(&variants[0]) {
+        1 if checks_at_start && running == 3 => &["the data of this member is corrupt"],
+        1 if checks_at_start => &["does not become ready"],
+        _ => &[],
     };
     if expect_errors(cluster.members[0].wait_until_ready().await, errors)?.is_none() {
         return Ok(());
@@ -119,13 +124,30 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         session.read_all(false).await?,
         variant(&model, variants[0]).values(),
     )?;
-    cluster.step("wait for two corruption checks");
-    sleep_until(start + CHECK_INTERVAL * 5 / 2).await;
-    expect(
-        "the alarms",
-        session.alarm(pb::AlarmRequest::default()).await?,
-        Vec::new(),
-    )?;
+    let mut index = 0;
+    for check in 1..=3 {
+        cluster.step(format_args!("wait for corruption check {check}"));
+        sleep_until(start + CHECK_INTERVAL * check + CHECK_INTERVAL / 2).await;
+        // `docs/design.md`: "If the digests differ and none has a majority of the voters, the leader raises the CORRUPT
+        // alarm for all members that answered." If a voter did not answer, it does so "only if the next check also
+        // finds different digests and no majority".
+        let suspects = (1..)
+            .zip(variants)
+            .filter(|(_, number)| votes(number) == 1 && (running == 3 || check > 1));
+        let before = std::mem::replace(&mut index, session.member_status().await?.raft_index);
+        let alarms = session.alarm(pb::AlarmRequest::default()).await?;
+        let alarms = Vec::from_iter(alarms.iter().map(|it| (it.member_id, it.alarm())));
+        expect(
+            "the alarms",
+            alarms,
+            suspects
+                .map(|(id, _)| (id, pb::AlarmType::Corrupt))
+                .collect(),
+        )?;
+        if check == 3 {
+            expect("the last index, without new alarms", index, before)?;
+        }
+    }
     cluster.step("grant the restored role, and ask for a backup");
     // `docs/auth.md`: a role from etcd is "an ordinary role, also after the upgrade".
     session.add_user("user", false).await?;

@@ -19,7 +19,7 @@ macro_rules! kinds {
 
 kinds! {
     operation(Op) {
-        Op::Put(_), Op::DeleteRange(_), Op::Txn(_), Op::Compact(_), Op::ClusterVersion(_), Op::V2(_),
+        Op::Put(_), Op::DeleteRange(_), Op::Txn(_), Op::Compact(_), Op::ClusterVersion(_), Op::SkipRevisions(_), Op::V2(_),
         Op::LeaseGrant(_), Op::LeaseRevoke(_), Op::LeaseRenew(_), Op::LeaseExpire(..), Op::LeaseCheckpoint(_),
         Op::AuthEnable, Op::AuthDisable, Op::Authenticate(_), Op::TokenRefresh(_), Op::TokenExpire(_),
         Op::UserAdd(_), Op::UserDelete(_), Op::UserChangePassword(..), Op::UserGrantRole(..), Op::UserRevokeRole(..),

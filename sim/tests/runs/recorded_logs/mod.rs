@@ -76,8 +76,9 @@ fn replay(file: &Path) -> Result<BTreeSet<&'static str>, String> {
     let (mut replica, mut found) = (None, BTreeSet::new());
     for (number, line) in (1..).zip(fs::read_to_string(file).unwrap().lines()) {
         let fields = Vec::from_iter(line.splitn(4, ' '));
-        if let ["log", _, members, version] = fields[..] {
+        if let ["log", name, members, version] = fields[..] {
             replica = Some(Replica::new(
+                name,
                 members.parse().unwrap(),
                 version.parse().unwrap(),
             ));

@@ -56,7 +56,12 @@ pub(super) fn current_version() -> String {
             plans.push(plan);
         }
     }
-    let logs = Vec::from_iter(plans.into_iter().map(log_of_run).chain([written_log()]));
+    let logs = Vec::from_iter(
+        plans
+            .into_iter()
+            .map(log_of_run)
+            .chain([written_log(), restored_log()]),
+    );
     let (mut text, mut covered) = (String::new(), BTreeSet::new());
     // Repeatedly take the prefix of a log that has the most new features for its size.
     loop {
@@ -123,6 +128,22 @@ fn written_log() -> Log {
     log("written", 3, Version::OLDEST, entries.into_iter())
 }
 
+/// Returns the log of a restored cluster, which skips revisions once.
+fn restored_log() -> Log {
+    let operations = [
+        Op::SkipRevisions(1 << 40),
+        Op::SkipRevisions(1 << 41),
+        Op::Compact(2),
+    ];
+    let command = |op| Command {
+        request_id: 1,
+        caller: Caller::INTERNAL,
+        op,
+    };
+    let entries = operations.map(|op| (1, Some(command(op)), None));
+    log("restored", 1, Version::CURRENT, entries.into_iter())
+}
+
 /// Applies `entries`. Each has its term, and the digest of the members if they have applied it.
 fn log(
     name: &str,
@@ -131,7 +152,7 @@ fn log(
     entries: impl Iterator<Item = (u64, Option<Command>, Option<u64>)>,
 ) -> Log {
     let mut log = vec![(format!("log {name} {members} {version}\n"), Vec::new())];
-    let (mut replica, mut bytes) = (Replica::new(members, version), 0);
+    let (mut replica, mut bytes) = (Replica::new(name, members, version), 0);
     for (term, command, digest) in entries {
         let (decision, data) = (
             replica.apply(term, command.as_ref()),

@@ -22,8 +22,8 @@ pub(super) struct Decision {
 }
 
 impl Replica {
-    /// Creates the first state of a simulated cluster.
-    pub(super) fn new(members: u64, version: Version) -> Replica {
+    /// Creates the first state of the simulated cluster for the log `name`.
+    pub(super) fn new(name: &str, members: u64, version: Version) -> Replica {
         let member = |id| MemberRecord {
             name: format!("n{id}"),
             peer_urls: vec![format!("http://10.0.0.{id}:2380")],
@@ -34,6 +34,7 @@ impl Replica {
             .members
             .extend((1..=members).map(|id| (id, member(id))));
         image.meta.version = version;
+        image.meta.skips_revisions = name == "restored";
         Replica {
             state: State::restore(image),
             values: Values::default(),

@@ -91,9 +91,15 @@ fn interrupted_conversion_of_etcd_data_directory_completes_on_restart() {
     fs::rename(state.join("etcd-backup/member"), state.join("member")).unwrap();
     choose_store(member, ETCD);
     assert_eq!(served_value(member).as_deref(), Some("later"));
-    // The other choice leaves no guard against etcd, until the next start.
+    // An etcd member is wiped by removing `member`.
     let guard = member.data_dir.join("member");
+    fs::remove_dir_all(state.join("etcd-backup")).unwrap();
     fs::remove_file(&guard).unwrap();
+    let before = names_in(&state);
+    assert_failed(&run_to_exit(member.command()), "as to wipe an etcd member");
+    assert_eq!(names_in(&state), before);
+    fs::create_dir_all(guard.join("snap/db")).unwrap();
+    choose_store(member, GATEHOUSE);
     assert_eq!(served_value(member).as_deref(), Some("later"));
     assert!(guard.is_file());
 }
@@ -151,16 +157,11 @@ fn restored_member_directory_beside_the_store_needs_a_choice() {
         .arg(data_dir)
         .arg("--data-dir")
         .arg(scratch.path().join("new"));
-    for (command, used) in [
-        (check, "member.redb"),
-        (save, "member.redb"),
-        (restore, "member"),
-    ] {
-        let warning = String::from_utf8(run_to_exit(command).stderr).unwrap();
-        assert!(
-            warning.contains(&format!("this command reads only {used}\n")),
-            "{warning}"
-        );
+    for (command, code) in [(check, 2), (save, 1), (restore, 1)] {
+        let output = run_to_exit(command);
+        let message = String::from_utf8(output.stderr).unwrap();
+        assert!(message.contains("it holds two stores"), "{message}");
+        assert_eq!(output.status.code(), Some(code));
     }
     choose_store(member, GATEHOUSE);
     assert_eq!(served_value(member).as_deref(), Some("own"));
@@ -224,7 +225,9 @@ fn missing_or_damaged_etcd_wal_is_reported() {
     .enumerate()
     {
         member.data_dir = directory.join(number.to_string());
-        let output = run_to_exit(restore_command(member, source));
+        let mut restore = restore_command(member, source);
+        restore.arg(format!("--skip-hash-check={}", value.is_none()));
+        let output = run_to_exit(restore);
         assert!(
             String::from_utf8_lossy(&output.stderr).contains(message),
             "{output:?}"

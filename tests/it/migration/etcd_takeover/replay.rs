@@ -137,7 +137,9 @@ fn restore(
     member.data_dir = original.with_extension(format!("restored-{apply_uncommitted}"));
     let mut command = restore_command(member, &source);
     command.args(wal_dir.map(|path| format!("--wal-dir={}", path.display())));
-    command.arg(format!("--apply-uncommitted={apply_uncommitted}"));
+    command.args((!apply_uncommitted).then_some("--apply-uncommitted=false"));
+    // The restored revisions are compared with etcd's.
+    command.arg("--bump-revision=0");
     let output = run_to_exit(command);
     assert!(output.status.success(), "{output:?}");
     if is_copy {

@@ -1,6 +1,7 @@
 //! Tests of `gatehouse mirror`, which copies keys from one cluster to another. Some tests kill one of the clusters or
 //! the mirror process.
 
+mod access;
 mod leases;
 mod process;
 
@@ -315,11 +316,16 @@ fn resuming_a_mirror_after_mirroring_in_the_opposite_direction_requires_the_over
 /// number is the same.
 #[test]
 fn mirror_detects_a_restore_of_the_source_cluster() {
-    check_restore_is_detected(&["put lost 1"]);
-    check_restore_is_detected(&["put lost 1", "del kept"]);
+    check_restore_is_detected(&["put lost 1"], &["--bump-revision=0"]);
+    check_restore_is_detected(&["put lost 1", "del kept"], &["--bump-revision=0"]);
 }
 
-fn check_restore_is_detected(lost_commands: &[&str]) {
+#[test]
+fn mirror_detects_that_the_source_has_skipped_its_position() {
+    check_restore_is_detected(&["put lost 1"], &[]);
+}
+
+fn check_restore_is_detected(lost_commands: &[&str], restore_flags: &[&str]) {
     let mut from = GatehouseCluster::start(1, &[]);
     let to = GatehouseCluster::start(1, &[]);
     let [source, target] = [&from, &to].map(GatehouseCluster::addresses);
@@ -344,12 +350,17 @@ fn check_restore_is_detected(lost_commands: &[&str]) {
     let member = &mut from.members[0];
     assert!(member.terminate().success());
     fs::remove_dir_all(&member.data_dir).unwrap();
-    let restored = run_to_exit(restore_command(member, &backup));
+    let mut restore = restore_command(member, &backup);
+    restore.args(restore_flags);
+    let restored = run_to_exit(restore);
     assert!(restored.status.success(), "{restored:?}");
     member.start();
     member.wait_until_ready(2);
     set("new");
     set("newer");
+    MirrorProcess::start(&source, &target, &[])
+        .assert_fails_with("or of a different history of the source");
+    run_commands(&source, &["compact 2"]);
     MirrorProcess::start(&source, &target, &[])
         .assert_fails_with("or of a different history of the source");
 }
