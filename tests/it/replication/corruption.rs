@@ -1,10 +1,14 @@
-//! Tests corruption detection on a cluster restored from two different backups. Its members have different data, which
-//! raft alone would never notice.
+//! Tests of a cluster restored from two different backups. Its members have different data, which raft alone would never
+//! notice.
 
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, run_to_exit};
 use crate::storage::backup::restore_command;
-use std::path::PathBuf;
+use gatehouse::pb::gatehousepb::Meta;
+use prost::Message as _;
+use redb::{Database, ReadableTable as _, TableDefinition};
+use std::path::{Path, PathBuf};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Starts a single-member cluster, sets `foo` to `value`, and returns the cluster and the path of its backup.
 fn cluster_with_backup(value: &str) -> (GatehouseCluster, PathBuf) {
@@ -17,6 +21,24 @@ fn cluster_with_backup(value: &str) -> (GatehouseCluster, PathBuf) {
     (cluster, backup)
 }
 
+/// Gives the restored store in `data_dir` a fixed origin, so that members with different data take each other for one history.
+fn hide_origin(data_dir: &Path) {
+    let database = Database::open(data_dir.join("member.redb")).unwrap();
+    let transaction = database.begin_write().unwrap();
+    let definition = TableDefinition::<&str, &[u8]>::new("meta");
+    let mut table = transaction.open_table(definition).unwrap();
+    let stored = table.get("state").unwrap().unwrap().value().to_vec();
+    let (row, _checksum) = stored.split_last_chunk::<8>().unwrap();
+    let mut state = Meta::decode(row).unwrap();
+    state.history.as_mut().unwrap().origin = 1;
+    let mut row = state.encode_to_vec();
+    let seed = xxh3_64_with_seed(b"state", xxh3_64(b"meta"));
+    row.extend(xxh3_64_with_seed(&row, seed).to_be_bytes());
+    table.insert("state", &*row).unwrap();
+    drop(table);
+    transaction.commit().unwrap();
+}
+
 #[test]
 fn corruption_checks_detect_a_member_with_diverged_data() {
     let ((_right, right), (_wrong, wrong)) =
@@ -26,6 +48,7 @@ fn corruption_checks_detect_a_member_with_diverged_data() {
     for (member, backup) in cluster.members.iter().zip([&right, &right, &wrong]) {
         let restored = run_to_exit(restore_command(member, backup));
         assert!(restored.status.success(), "{restored:?}");
+        hide_origin(&member.data_dir);
     }
     let [first, second, diverged] = &mut cluster.members[..] else {
         panic!("the cluster has three members");

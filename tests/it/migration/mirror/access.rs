@@ -27,7 +27,7 @@ fn mirror_withholds_zero_lag_until_a_revocation_is_repeated_in_the_destination()
     for (command, difference) in [
         ("user passwd alice --interactive=false", "1 fewer changes"),
         (
-            "role revoke-permission reader foo",
+            "role revoke-permission reader foo fop",
             "the permission of the role \"reader\" to read \"foo\"",
         ),
         (
