@@ -38,10 +38,10 @@ impl Node {
     }
 
     /// Returns the operation that a new or restored cluster must apply first. A restored cluster serves no client before
-    /// that, and a member must have the id of its history before it publishes client URLs (see `peer/histories.rs`).
+    /// that, and a member must have the id of its history before it publishes client URLs (see `histories.rs`).
     fn first_operation(&self, state: &State) -> Option<Op> {
         if state.skips_revisions() {
-            let floor = revision_floor(self.shared().clock.wall());
+            let floor = revision_floor(self.shared().clock.unix_nanos());
             return Some(Op::SkipRevisions(floor));
         }
         let needs_id =

@@ -4,9 +4,9 @@
 //! The earliest deadline for the same renewal is therefore the most accurate one.
 
 use super::ReadView;
+use super::histories::PeerHistories;
 use super::lease::SharedLeaseDeadlines;
 use super::lease::report::DeadlineReport;
-use super::peer::histories::PeerHistories;
 use super::peer::timeouts::PeerTimeouts;
 use super::shared::SharedNodeState;
 use crate::config::Config;

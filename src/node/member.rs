@@ -185,7 +185,7 @@ impl RunningMember {
         let common = SharedNodeState::new(
             &config,
             own,
-            (first, &log),
+            (first, log.published.keys().copied()),
             boot_nonce,
             &clock,
             progress,
@@ -364,7 +364,7 @@ async fn prepare_store(
                 ..own.unwrap_or_default()
             },
             version: version_config.version,
-            now: clock.wall(),
+            unix_nanos: clock.unix_nanos(),
             observer,
             audit,
         }

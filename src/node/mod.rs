@@ -21,6 +21,7 @@ mod event_loop;
 mod failure;
 mod freshness;
 mod handle;
+mod histories;
 mod introduction;
 mod join;
 mod leadership;

@@ -9,7 +9,6 @@ use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, random_u64};
 use crate::state::{MemberRecord, ResponseUse, State, Version, revision_floor};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage};
-use std::time::SystemTime;
 
 /// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
@@ -34,7 +33,7 @@ pub(super) struct ForceNewClusterInputs<'a> {
     pub(super) configured: MemberRecord,
     /// Gatehouse version of this member.
     pub(super) version: Version,
-    pub(super) now: SystemTime,
+    pub(super) unix_nanos: i64,
     pub(super) observer: &'a dyn Observer,
     pub(super) audit: &'a AuditLog,
 }
@@ -109,8 +108,12 @@ async fn force_new_cluster(
     state.apply(last_index + 1, term, None, &storage.reader()?)?;
     warn_if_moved(state.member(id), &forced.configured, id);
     let step = REVISION_STEP_MIN + random_u64() % REVISION_STEP_SPREAD;
-    let (meta, writes) =
-        state.force_new_cluster(id, forced.configured, step, revision_floor(forced.now));
+    let (meta, writes) = state.force_new_cluster(
+        id,
+        forced.configured,
+        step,
+        revision_floor(forced.unix_nanos),
+    );
     assert!(
         meta.applied_index > last_index,
         "the forced change must have a log index of its own"

@@ -3,9 +3,8 @@
 use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::digests::StateHashHistory;
 use super::freshness::LastBarrier;
+use super::histories::PeerHistories;
 use super::lease::SharedLeaseDeadlines;
-use super::peer::histories::PeerHistories;
-use super::peer::log_at_start::LogAtStart;
 use super::proposal::RequestIdGenerator;
 use super::token::ages::EntryAges;
 use super::token::uses::RecentlyUsedTokens;
@@ -48,11 +47,12 @@ pub(super) struct SharedNodeState {
 
 impl SharedNodeState {
     /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
-    /// state at startup, and `log` what follows it. `boot_nonce` is a random number that is chosen each time the member starts.
+    /// state at startup, and `published` has the members whose client URLs are in the log after it.
+    /// `boot_nonce` is a random number that is chosen each time the member starts.
     pub(super) fn new(
         config: &Config,
         version: Version,
-        (first, log): (Arc<ReadView>, &LogAtStart),
+        (first, published): (Arc<ReadView>, impl Iterator<Item = u64>),
         boot_nonce: u64,
         clock: &Clock,
         (defragments, swept_revision): (WatchChannelReceiver<bool>, WatchChannelReceiver<i64>),
@@ -65,7 +65,7 @@ impl SharedNodeState {
             histories: Arc::new(PeerHistories::new(
                 (config.member_id, !config.advertise_client.is_empty()),
                 state,
-                log.published.keys().copied(),
+                published,
             )),
             entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl)),
             last_barrier: Arc::new(LastBarrier::new(clock.clone())),

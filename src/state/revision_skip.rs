@@ -5,7 +5,6 @@
 //! a round number, which a damaged history is unlikely to do.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 /// Minimum number of skipped revisions. It exceeds the writes that a cluster makes after a backup of any use.
 pub(crate) const SKIP_MIN: i64 = 1_000_000_000;
@@ -16,14 +15,13 @@ const SKIP_UNIT: i64 = 10_000;
 /// Highest revision that a log entry can ask for.
 const FLOOR_MAX: i64 = 1 << 53;
 
-/// Returns the lowest revision at which a cluster that is recovered at `now` may continue.
+/// Returns the lowest revision at which a cluster that is recovered at `unix_nanos` may continue.
 ///
 /// It grows by 100,000 a second, so a cluster also continues above one that was restored from the same backup before. Until 2050 it
 /// has at most 14 digits, which a client in any language prints exactly.
-pub(crate) fn revision_floor(now: SystemTime) -> i64 {
-    const START_OF_2020: Duration = Duration::from_secs(1_577_836_800);
-    let since = now.duration_since(SystemTime::UNIX_EPOCH + START_OF_2020);
-    i64::try_from(since.unwrap_or_default().as_micros() / 10).unwrap_or(FLOOR_MAX)
+pub(crate) fn revision_floor(unix_nanos: i64) -> i64 {
+    const START_OF_2020: i64 = 1_577_836_800_000_000_000;
+    (unix_nanos - START_OF_2020).max(0) / 10_000
 }
 
 /// Returns the revision at which a cluster continues after it has recovered `revision`.
@@ -80,7 +78,7 @@ mod tests {
 
     #[test]
     fn later_recovery_of_the_same_revision_continues_higher() {
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let at = |seconds: i64| seconds * 1_000_000_000;
         let ends = [0, 1_800_000_000, 1_800_000_001].map(|it| skip_end(7, revision_floor(at(it))));
         assert_eq!(
             ends,

@@ -3,8 +3,10 @@
 use super::value::UserSuppliedFlagValue;
 use crate::args::usage::usage_error;
 
-/// The flags that require certificates.
-const REQUIREMENTS: [&str; 8] = [
+/// The flags that require or revoke certificates.
+const REQUIREMENTS: [&str; 10] = [
+    "client-crl-file",
+    "peer-crl-file",
     "client-cert-auth",
     "trusted-ca-file",
     "client-cert-allowed-cn",
@@ -15,12 +17,6 @@ const REQUIREMENTS: [&str; 8] = [
     "peer-cert-allowed-hostname",
 ];
 
-/// The flags that revoke certificates. They are not matched against typos, because `ETCD_PEER_CRT_FILE` would match.
-const REVOCATIONS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
-
-/// Maximum edit distance at which an unknown variable counts as a misspelt one.
-const TYPOS_MAX: usize = 2;
-
 /// Checks that the configuration `file` also sets each such flag among the values that it makes the server ignore.
 pub(super) fn check_ignored<'a>(
     mut ignored: impl Iterator<Item = &'a UserSuppliedFlagValue>,
@@ -28,9 +24,7 @@ pub(super) fn check_ignored<'a>(
 ) -> Result<(), clap::Error> {
     let lost = ignored.find(|given| {
         let name = given.flag.name;
-        (REQUIREMENTS.contains(&name) || REVOCATIONS.contains(&name))
-            && is_on(given)
-            && !sets(file, name)
+        REQUIREMENTS.contains(&name) && is_on(given) && !sets(file, name)
     });
     lost.map_or(Ok(()), |given| {
         Err(usage_error(format!(
@@ -38,26 +32,6 @@ pub(super) fn check_ignored<'a>(
             given.label()
         )))
     })
-}
-
-/// Checks that no `unknown` variable is a misspelling of such a flag that is missing from `given`.
-pub(super) fn check_unknown(
-    unknown: &[String],
-    given: [&[UserSuppliedFlagValue]; 2],
-) -> Result<(), clap::Error> {
-    for variable in unknown {
-        for name in REQUIREMENTS {
-            let known = format!("ETCD_{}", name.to_uppercase().replace('-', "_"));
-            if strsim::osa_distance(&variable.to_uppercase(), &known) <= TYPOS_MAX
-                && !given.iter().any(|values| sets(values, name))
-            {
-                return Err(usage_error(format!(
-                    "unknown variable {variable} looks like a security setting: did you mean {known}?"
-                )));
-            }
-        }
-    }
-    Ok(())
 }
 
 fn sets(values: &[UserSuppliedFlagValue], name: &str) -> bool {

@@ -64,8 +64,6 @@ pub(crate) fn read(
         ));
         MergedFlagValues::new([given])?
     } else {
-        let given = [&from_environment[..], &from_command_line];
-        certificate_flags::check_unknown(&unknown_variables, given)?;
         warnings.extend(format_warning(
             "ignoring unknown variables",
             unknown_variables,

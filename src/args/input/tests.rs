@@ -164,15 +164,6 @@ fn usage_error_says_what_is_wrong_and_where() {
 }
 
 #[test]
-fn misspelt_variable_that_requires_certificates_is_an_error() {
-    let misspelt = [("ETCD_CLIENT_CERT_AUHT", "true")];
-    let expected = "unknown variable ETCD_CLIENT_CERT_AUHT looks like a security setting: did you mean ETCD_CLIENT_CERT_AUTH?";
-    assert_rejected("", &misspelt, expected);
-    assert!(read_all("--client-cert-auth", &misspelt).is_ok());
-    assert!(read_all("", &[("ETCD_PEER_CRT_FILE", "a")]).is_ok());
-}
-
-#[test]
 fn configuration_file_must_repeat_a_flag_that_requires_certificates() {
     let error = |flag: &str, in_file: &str| {
         let words = ["--config-file=a", flag].map(OsString::from);
@@ -280,13 +271,13 @@ fn variable_that_nearly_names_an_unset_data_directory_or_security_setting_is_ref
         ("etcd_data_dir", "--data-dir"),
         ("GATEHOUSE_DATA_DIR", "--data-dir"),
         ("ETCD_CERTFILE", "--cert-file"),
+        ("ETCD_PEER_CRT_FILE", "--peer-cert-file"),
+        ("ETCD_CLIENT_CERT_AUHT", "--client-cert-auth"),
         ("ETCD_CLIENT_CERTS_AUTH", "--client-cert-auth"),
     ] {
-        assert_rejected(
-            "",
-            &[(variable, "true")],
-            &format!("{variable} does not set {flag}"),
-        );
+        let error = read_all("", &[(variable, "true")]).expect_err(variable);
+        let expected = format!("{variable} does not set {flag}:");
+        assert!(error.contains(&expected), "{error}");
         read_all(&format!("{flag}=true"), &[(variable, "true")]).expect(variable);
         read_all("", &[(variable, "false")]).expect(variable);
     }

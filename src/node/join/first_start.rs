@@ -8,7 +8,7 @@
 use super::{fetch_members, lost_data_message, other_initial_members};
 use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
 use crate::node::failure::MemberError;
-use crate::node::peer::histories::history_of;
+use crate::node::histories::history_of;
 use crate::node::peer::service::cluster_mismatch_message;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::etcdserverpb as rpc;

@@ -1,10 +1,10 @@
 //! Forwards proposals to the leader, in batches, as separate RPCs on the main connection.
 
 use super::PeerTransport;
-use super::histories::attach_history;
 use crate::message_hooks::{self, MessageDeliveryDecision, RaftMessageRpcId, RaftMessageSummary};
 use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
+use crate::node::histories::attach_history;
 use crate::node::proposal::{OutgoingProposal, ProposalTracker};
 use crate::node::versions::handshake::{MEMBER_ID_KEY, attach_id};
 use crate::pb::gatehousepb::ForwardRequest;

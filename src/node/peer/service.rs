@@ -1,7 +1,6 @@
 //! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
 //! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
-use super::histories::{PeerHistories, history_of};
 use super::lane::MainOrHeartbeatConnection;
 use super::log_at_start::LogAtStart;
 use super::timeouts::PeerTimeouts;
@@ -14,6 +13,7 @@ use crate::node::ReadView;
 use crate::node::conf_change::{ProposalAppendOutcome, needs_leader_check};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
+use crate::node::histories::{PeerHistories, history_of};
 use crate::node::lease::SharedLeaseDeadlines;
 use crate::node::shared::SharedNodeState;
 use crate::node::token::ages::EntryAges;

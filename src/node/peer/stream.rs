@@ -1,13 +1,13 @@
 //! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
 use super::connection_log::{PeerConnectionLogger, error_chain};
-use super::histories::{OTHER_HISTORY, PeerHistories, attach_history};
 use super::lane::MainOrHeartbeatConnection;
 use super::service::{SENDER_REMOVED_MESSAGE, cluster_mismatch_message};
 use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
 use crate::node::event::EventLoopInput;
+use crate::node::histories::{OTHER_HISTORY, PeerHistories, attach_history};
 use crate::node::token::ages::EntryAges;
 use crate::node::versions::handshake::{self, CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::pb::gatehousepb::RaftFrame;

@@ -3,7 +3,7 @@
 //! one.
 
 use crate::metrics::PeerMetrics;
-use crate::node::peer::histories::attach_history;
+use crate::node::histories::attach_history;
 use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;

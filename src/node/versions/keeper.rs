@@ -1,7 +1,7 @@
 //! Raises the cluster version, on the leader, as soon as every member supports a higher one.
 
 use crate::config::Config;
-use crate::node::peer::histories::PeerHistories;
+use crate::node::histories::PeerHistories;
 use crate::node::proposal::internal::{
     InternalProposalHandle, InternalProposalStatus, InternalProposer,
 };

@@ -104,10 +104,11 @@ fn new_store_is_empty_except_for_the_initial_cluster_members() {
         let (_, loaded) = dir.open();
         assert_eq!(loaded.conf_state.voters, [1, 2, 3]);
         assert_eq!((loaded.first_index, loaded.last_index), (1, 0));
-        let image = PersistedStateRecords {
+        let mut image = PersistedStateRecords {
             members: IDENTITY.members.iter().cloned().collect(),
             ..PersistedStateRecords::default()
         };
+        image.meta.history.id = crate::state::HistoryId::Pending;
         assert_eq!(loaded.image, image);
     }
 }

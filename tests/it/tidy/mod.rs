@@ -145,7 +145,8 @@ fn history_checker_does_not_depend_on_server_or_simulator() {
 fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
     let except = [
         "src/api/grpc/status.rs",
-        // The mirror and a joining member are gRPC clients, so they read status codes.
+        // The mirror, and a member that joins or dials a peer, are gRPC clients, so they read status codes.
+        "src/node/histories.rs",
         "src/node/join/mod.rs",
         "src/mirror",
         "src/pb/",

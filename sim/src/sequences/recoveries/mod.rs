@@ -202,7 +202,8 @@ async fn check_clients(
             .filter(|it| !histories[&data].starts_with(it))
         {
             return Err(format!(
-                "{name} serves {values:?}, which is not from its history"
+                "{name} serves [{}], which is not from its history",
+                values.join(", ")
             ));
         }
         // The member that has forced a new cluster contacts nobody, so only its former peers learn of it.
@@ -257,7 +258,9 @@ async fn check_directory(disk: SimDisk, data: Data, values: &[String]) -> Checke
     match values.starts_with(&stored) {
         true => Ok(()),
         false => Err(format!(
-            "the store has {stored:?}, but its history has {values:?}"
+            "the store has [{}], but its history has [{}]",
+            stored.join(", "),
+            values.join(", ")
         )),
     }
 }

@@ -24,10 +24,26 @@ pub(crate) fn check(
     }
 }
 
+/// A new cluster may begin with an empty refresh, which gives its history an id. Each initial member may then have proposed one.
 fn check_no_empty_entry(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    let mut commands = pass
+        .evidence
+        .log
+        .entries()
+        .filter(|it| it.applied.request_id != 0);
+    let mut allowed = match commands.next() {
+        Some(first) if first.applied.kind == "token-refresh" => {
+            pass.evidence.history.header.members
+        }
+        _ => 0,
+    };
     for entry in pass.evidence.log.entries() {
         let (kind, index) = (entry.applied.kind.as_str(), entry.applied.index);
         if matches!(kind, "token-refresh" | "token-expire") && entry.applied.tokens.is_empty() {
+            if kind == "token-refresh" && allowed > 0 {
+                allowed -= 1;
+                continue;
+            }
             let sentence = format!("the `{kind}` entry at index {index} names no token");
             findings.violation(
                 entry.first_applied.event,

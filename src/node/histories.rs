@@ -18,11 +18,11 @@ use tonic::{Code, Status};
 const HISTORY_KEY: &str = "gatehouse-history-bin";
 
 /// Error message for a peer of another history.
-pub(in crate::node) const OTHER_HISTORY: &str = "the two members belong to different histories: one was restored from a backup \
+pub(super) const OTHER_HISTORY: &str = "the two members belong to different histories: one was restored from a backup \
     or started without data, and the other has data from before that, or from another backup";
 
 /// This member's history, and what it has learned about the histories of its peers.
-pub(in crate::node) struct PeerHistories {
+pub(super) struct PeerHistories {
     member_id: u64,
     /// Whether this member publishes client URLs, by which its peers know that it has run.
     is_recognisable: bool,
@@ -53,7 +53,7 @@ pub(super) struct Dial {
 
 impl PeerHistories {
     /// `published` has the members whose client URLs are in the part of the log that `state` lacks.
-    pub(in crate::node) fn new(
+    pub(super) fn new(
         (member_id, is_recognisable): (u64, bool),
         state: &State,
         published: impl Iterator<Item = u64>,
@@ -82,7 +82,7 @@ impl PeerHistories {
     }
 
     /// Follows the applied `state`. Returns whether its id is new, and must be stored before the state is published.
-    pub(in crate::node) fn applied(&self, state: &State, members_changed: bool) -> bool {
+    pub(super) fn applied(&self, state: &State, members_changed: bool) -> bool {
         let mut known = self.known();
         if members_changed {
             let have_run = state.members().filter(|(_, it)| !it.client_urls.is_empty());
@@ -93,12 +93,12 @@ impl PeerHistories {
             && self.is_recognisable
     }
 
-    pub(in crate::node) fn own(&self) -> ClusterHistory {
+    pub(super) fn own(&self) -> ClusterHistory {
         self.known().own
     }
 
     /// Adds this member's history to a request or a response.
-    pub(in crate::node) fn attach(&self, metadata: &mut MetadataMap) {
+    pub(super) fn attach(&self, metadata: &mut MetadataMap) {
         attach_history(self.own(), metadata);
     }
 
@@ -167,12 +167,12 @@ impl PeerHistories {
     }
 
     /// Returns a value that is true if this member has dialled every voter since it started, and none had another history.
-    pub(in crate::node) fn is_undisputed(&self) -> WatchChannelReceiver<bool> {
+    pub(super) fn is_undisputed(&self) -> WatchChannelReceiver<bool> {
         self.is_undisputed.watched()
     }
 
     /// Returns the voters of `state` that have another history, if this member cannot have a quorum without them.
-    pub(in crate::node) fn outvoted_by(&self, state: &State) -> Option<Vec<u64>> {
+    pub(super) fn outvoted_by(&self, state: &State) -> Option<Vec<u64>> {
         let known = self.known();
         let voters = state.members().filter(|it| it.1.role == MemberRole::Voter);
         let (foreign, own): (Vec<u64>, Vec<u64>) = voters
@@ -183,7 +183,7 @@ impl PeerHistories {
 
     /// Returns the request id for the entry that raises the cluster version to 0.6. Members without an id take it as theirs, so it
     /// must be the id that other members have, if any. Otherwise it is `fresh`. Returns `None` while that cannot be told.
-    pub(in crate::node) fn upgrade_request_id(&self, state: &State, fresh: u64) -> Option<u64> {
+    pub(super) fn upgrade_request_id(&self, state: &State, fresh: u64) -> Option<u64> {
         let known = self.known();
         let id_of = |(id, _)| match id == self.member_id {
             true => Some(known.own.id),
@@ -214,13 +214,13 @@ fn admit(is_admitted: bool) -> Result<(), Status> {
     is_admitted.then_some(()).ok_or_else(rejection)
 }
 
-pub(in crate::node) fn attach_history(history: ClusterHistory, metadata: &mut MetadataMap) {
+pub(super) fn attach_history(history: ClusterHistory, metadata: &mut MetadataMap) {
     let encoded = history_to_pb(history).encode_to_vec();
     metadata.insert_bin(HISTORY_KEY, MetadataValue::from_bytes(&encoded));
 }
 
 /// Returns the history in `metadata`. Releases before 0.9.0 send none.
-pub(in crate::node) fn history_of(metadata: &MetadataMap) -> ClusterHistory {
+pub(super) fn history_of(metadata: &MetadataMap) -> ClusterHistory {
     let decode = || pb::History::decode(metadata.get_bin(HISTORY_KEY)?.to_bytes().ok()?).ok();
     history_from_pb(decode().unwrap_or_default())
 }
