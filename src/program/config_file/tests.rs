@@ -343,7 +343,7 @@ fn ca_file_is_ignored_only_if_trusted_ca_file_is_also_set() {
 
 #[test]
 fn unknown_config_keys_are_ignored_with_a_warning() {
-    let text = "Name: a\ndata_dir: b\nfuture: {a: [{b: c}]}\nclient-cert-auth: false\n\
+    let text = "Name: a\nwal_dir: b\nfuture: {a: [{b: c}]}\nclient-cert-auth: false\n\
                 peer-transport-security:\n  debug: true\n  auto-tsl: false\n";
     let mut warnings = Vec::new();
     let given = read_with_warnings(text.as_bytes(), &mut warnings).unwrap();
@@ -351,7 +351,7 @@ fn unknown_config_keys_are_ignored_with_a_warning() {
     assert_eq!(
         warnings,
         [
-            "ignoring unknown key 'data_dir': did you mean 'data-dir'? (line 2, column 1 of FILE)",
+            "ignoring unknown key 'wal_dir': did you mean 'wal-dir'? (line 2, column 1 of FILE)",
             "ignoring unknown key 'future' (line 3, column 1 of FILE)",
             "ignoring a key: 'client-cert-auth' must be nested under 'client-transport-security' \
              (line 4, column 1 of FILE)",

@@ -7,6 +7,7 @@ use crate::harness::{GatehouseCluster, free_port, gatehouse, run_to_exit, scratc
 use crate::storage::backup::{assert_failed, restore_command};
 use gatehouse::pb::{authpb, etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ const REVISION_STEP: usize = 37;
 
 /// Dump of a server's keys, leases, users and roles, as read by `root`.
 struct ClusterDataDump {
-    /// Maps a revision to all key-value pairs that existed at that revision. The map covers the current revision and a
+    /// Maps a revision to all key-value pairs that existed at that revision. The map covers the current revision, as 0, and a
     /// sample of earlier revisions.
     keys: BTreeMap<i64, Vec<mvccpb::KeyValue>>,
     /// Maps each lease id to the lease's granted TTL and the keys attached to it.
@@ -51,8 +52,8 @@ impl ClusterDataDump {
     }
 
     /// Reads all keys, leases, users and roles through `root`, a client that is logged in as the administrator. The
-    /// keys are also read at a sample of past revisions, starting at revision `oldest`.
-    async fn read(root: &GrpcTestClient, oldest: i64) -> ClusterDataDump {
+    /// keys are also read at a sample of the revisions from `oldest` to `last`, the revision of the last write.
+    async fn read(root: &GrpcTestClient, oldest: i64, last: i64) -> ClusterDataDump {
         let everything = |revision| pb::RangeRequest {
             key: vec![0].into(),
             range_end: vec![0].into(),
@@ -60,9 +61,8 @@ impl ClusterDataDump {
             ..Default::default()
         };
         let newest = root.range(everything(0)).await.unwrap();
-        let newest_revision = newest.header.unwrap().revision;
-        let mut keys = BTreeMap::from([(newest_revision, newest.kvs)]);
-        for revision in (oldest..newest_revision).step_by(REVISION_STEP) {
+        let mut keys = BTreeMap::from([(0, newest.kvs)]);
+        for revision in (oldest..last).step_by(REVISION_STEP) {
             let response = root.range(everything(revision)).await.unwrap();
             keys.insert(revision, response.kvs);
         }
@@ -101,8 +101,8 @@ async fn as_root(address: &str) -> GrpcTestClient {
 }
 
 /// Writes more than 20,000 keys. Some keys are written several times, and some have a lease. Then compacts part of the
-/// history, and returns the compaction revision.
-async fn fill(client: &GrpcTestClient) -> i64 {
+/// history, and returns the compaction revision and the last one.
+async fn fill(client: &GrpcTestClient) -> (i64, i64) {
     let id = 7;
     let lease = pb::LeaseGrantRequest { id, ttl: 5000 };
     client.lease_grant(lease).await.unwrap();
@@ -137,7 +137,7 @@ async fn fill(client: &GrpcTestClient) -> i64 {
     };
     client.compact(compaction).await.unwrap();
     client.set("large", &"x".repeat(100_000)).await.unwrap();
-    revision
+    (revision, revision + 302)
 }
 
 /// Returns the path of a file in `tests/it/testdata`.
@@ -154,8 +154,14 @@ fn snapshot_status(file: &Path, format: &str) -> String {
 
 /// Restores a single-member cluster from `backup` and waits until it is ready.
 pub(crate) fn restore_gatehouse(backup: &Path) -> GatehouseCluster {
+    restore_with_flags(backup, &[])
+}
+
+fn restore_with_flags(backup: &Path, flags: &[&str]) -> GatehouseCluster {
     let mut new = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
-    let output = run_to_exit(restore_command(&new.members[0], backup));
+    let mut restore = restore_command(&new.members[0], backup);
+    restore.args(flags);
+    let output = run_to_exit(restore);
     assert!(output.status.success(), "{output:?}");
     new.members[0].start();
     new.members[0].wait_until_ready(1);
@@ -191,7 +197,7 @@ fn data_survives_migration_from_etcd_and_back() {
     }
     let etcd = EtcdCluster::start();
     let address = etcd.address();
-    let oldest = block_on(fill(&GrpcTestClient::anonymous(&address)));
+    let (oldest, last) = block_on(fill(&GrpcTestClient::anonymous(&address)));
     let (root, _) = set_up_auth(&address);
     let directory = scratch_dir();
     let backup = directory.path().join("etcd.db");
@@ -221,7 +227,7 @@ fn data_survives_migration_from_etcd_and_back() {
     let dump = |address: &str| {
         block_on(async {
             let root = as_root(address).await;
-            ClusterDataDump::read(&root, oldest).await
+            ClusterDataDump::read(&root, oldest, last).await
         })
     };
     let before = dump(&address);
@@ -273,7 +279,7 @@ fn snapshots_of_etcd_3_4_to_3_7_are_restored() {
             snapshot_status(&copy, "json"),
             snapshot_status(&testdata_path(name), "json")
         );
-        let new = restore_gatehouse(&copy);
+        let new = restore_with_flags(&copy, &["--skip-hash-check"]);
         let alice = EtcdctlRunner::user(&new.addresses(), "alice:alicepw");
         alice.run("put /app/x 1").assert_stdout("OK\n");
         alice
@@ -297,6 +303,7 @@ fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
         );
     };
     let length = intact.len();
+    assert_rejected(&intact[..length - 32], "it has no checksum");
     assert_rejected(
         &intact[..length - 4096],
         "snapshot.db: the file is truncated",
@@ -321,6 +328,7 @@ fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
     {
         newer[at + version_field.len() - 3] = b'8';
     }
+    newer.extend(Sha256::digest(&newer));
     assert_rejected(&newer, "the snapshot was written by etcd 3.8.0");
     let leftovers: Vec<_> = fs::read_dir(new.directory()).unwrap().collect();
     assert!(leftovers.is_empty(), "{leftovers:?}");
