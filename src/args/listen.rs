@@ -81,7 +81,12 @@ impl ListenArgs {
                 "at least one URL must have the same scheme as --initial-advertise-peer-urls";
             return Err(ArgsError::new("listen-peer-urls", joined(peers), reason));
         }
-        tls.check_requirements(&[clients, http].concat(), peers)?;
+        // The default listener has TLS if any other has.
+        let checked = match clients.is_empty() {
+            true => listened,
+            false => [clients, http].concat(),
+        };
+        tls.check_requirements(&checked, peers)?;
         let tls_peers = tls.peer_certificate_source(peers.iter().any(|url| url.secure), peers)?;
         let mut unix = UnixListeners::default();
         [unix.clients, unix.peers, unix.http, unix.metrics] =

@@ -73,9 +73,6 @@ type KeyFilesReadResult = (JwtKeyFileContents, Result<(), String>);
 pub(super) struct KeyReloader {
     settings: JwtSettings,
     reader: Box<dyn KeyFileReader>,
-    /// The HMAC secret, if the member signs JWTs with one. It is never reloaded, because a half-written file would be
-    /// accepted as a short secret that is easy to guess.
-    secret: Option<KeyFile>,
     /// Contents of the key files, or the read error, at the previous poll.
     previous: KeyFilesReadResult,
     /// Contents of the key files, or the read error, at the last attempt to load the keys. Polls compare their result
@@ -96,11 +93,10 @@ impl KeyReloader {
         settings: JwtSettings,
         mut reader: Box<dyn KeyFileReader>,
     ) -> Result<KeyReloader, String> {
-        let (files, read) = read_files(&settings, &mut *reader, None);
+        let (files, read) = read_files(&settings, &mut *reader);
         read?;
         let keys = Arc::new(parse(&settings, &files)?);
         reader.loaded();
-        let is_hmac = JwtKeyType::of_method(&settings.method) == Some(JwtKeyType::Hmac);
         let (current, _) = watched(CurrentJwtKeys {
             keys,
             ..CurrentJwtKeys::default()
@@ -108,7 +104,6 @@ impl KeyReloader {
         Ok(KeyReloader {
             settings,
             reader,
-            secret: files.private.clone().filter(|_| is_hmac),
             previous: (files.clone(), Ok(())),
             handled: (files, Ok(())),
             unconfirmed_polls: 0,
@@ -131,7 +126,7 @@ impl KeyReloader {
     /// Files that stay invalid or keep changing must not hide a revocation. After [`UNCONFIRMED_POLLS_MAX`] polls, the member
     /// therefore trusts only the keys of the valid ones.
     pub(super) fn poll(&mut self) {
-        let read = read_files(&self.settings, &mut *self.reader, self.secret.as_ref());
+        let read = read_files(&self.settings, &mut *self.reader);
         let is_stable = read == std::mem::replace(&mut self.previous, read.clone());
         let mut loaded = self.keys().get();
         let is_new = read != self.handled;
@@ -225,13 +220,8 @@ fn parse(settings: &JwtSettings, files: &JwtKeyFileContents) -> Result<JwtKeySet
     JwtKeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
 }
 
-/// Reads all JWT key files that `settings` name. `secret` is an HMAC secret that was read earlier. If it is given, it
-/// is reused and its file is not read again.
-fn read_files(
-    settings: &JwtSettings,
-    reader: &mut dyn KeyFileReader,
-    secret: Option<&KeyFile>,
-) -> KeyFilesReadResult {
+/// Reads all JWT key files that `settings` name.
+fn read_files(settings: &JwtSettings, reader: &mut dyn KeyFileReader) -> KeyFilesReadResult {
     let mut result = Ok(());
     let mut read = |path: &PathBuf| KeyFile {
         error_prefix: format!("{}: ", path.display()),
@@ -243,7 +233,7 @@ fn read_files(
         }),
     };
     let files = JwtKeyFileContents {
-        private: (secret.cloned()).or_else(|| settings.private.as_ref().map(&mut read)),
+        private: settings.private.as_ref().map(&mut read),
         public: settings.public.iter().map(&mut read).collect(),
         jwks: settings.jwks.as_ref().map(read),
     };

@@ -404,12 +404,13 @@ fn only_the_keys_of_valid_files_stay_trusted() {
 }
 
 #[test]
-fn hmac_secret_is_not_reloaded() {
+fn replaced_hmac_secret_signs_like_that_of_a_new_member() {
     let (jwt, files) = signer("HS256", "a long secret", "");
     let before = login(&jwt);
-    files.write("key", "a");
+    files.write("key", "another secret");
     reload(&jwt);
-    assert_eq!(login(&jwt), before);
+    assert_ne!(login(&jwt), before);
+    assert_eq!(login(&jwt), login(&signer("HS256", "another secret", "").0));
 }
 
 /// Returns `JWKS` with the same field in each key.

@@ -107,10 +107,10 @@ pub(super) async fn run(
                 cluster.step("delete the files");
                 on_disk.lock().contents.clear();
                 sleep(DISTRUST_TIME - RELOAD_TIME).await;
-                let mut secret = loaded.clone();
-                secret.trusted.retain(|it| it.key == TestKey::Secret);
-                expect_metrics(&session, &secret, reloads, 1).await?;
-                check_watches(std::mem::take(&mut watches), &secret).await?;
+                let mut none = loaded.clone();
+                none.trusted.clear();
+                expect_metrics(&session, &none, reloads, 1).await?;
+                check_watches(std::mem::take(&mut watches), &none).await?;
             }
             cluster.step("restore the files");
             *on_disk.lock() = old;

@@ -272,6 +272,7 @@ fn revocation_ends_an_open_call_even_if_it_is_undone() {
         ),
         ("snapshot", "root", "caught-up", Unavailable, None),
         ("lock", "app", "lagging", Denied, None),
+        ("lock", "app", "caught-up", Unavailable, None),
     ] {
         let name = format!("{call}--role-revoked--{state}--open--simple");
         let (mut plan, change) = plan_with_role(&name, role);

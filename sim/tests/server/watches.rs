@@ -500,3 +500,31 @@ fn anonymous_watch_stream_ends_after_its_earlier_events_when_auth_is_enabled() {
         assert_eq!(error_code_and_text(&end), Some((14, text)));
     });
 }
+
+#[test]
+fn member_that_is_cut_off_stops_sending_events_from_before_the_watch() {
+    simulate(1, None, |cluster: TestCluster| async move {
+        let root = cluster.enable_auth().await;
+        for _ in 0..200 {
+            root.set("k", &"v".repeat(100 << 10)).await.unwrap();
+        }
+        let mut watcher = WatchStreamClient::on_new_connection(&cluster).await;
+        let past = pb::WatchCreateRequest {
+            start_revision: 1,
+            ..prefix("k", "l")
+        };
+        watcher.create(past).await;
+        cluster.isolate(0);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let mut events = 0;
+        let error = loop {
+            match watcher.responses.message().await {
+                Ok(response) => events += response.unwrap().events.len(),
+                Err(error) => break error,
+            }
+            // The connection buffers some responses.
+            assert!(events < 100, "{events}");
+        };
+        assert_eq!(error.code(), tonic::Code::Unavailable);
+    });
+}

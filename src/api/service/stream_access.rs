@@ -18,11 +18,25 @@ use tokio::time::Instant;
 
 type PermissionCheck = Arc<dyn Fn(&State) -> Result<(), ApplyError> + Send + Sync>;
 
+/// Waits until the member would know of an auth change that is older than the bound on staleness.
+pub(super) async fn wait_for_next_chunk(
+    node: &Node,
+    max_staleness: Option<Duration>,
+) -> Result<(), NodeError> {
+    // A stricter bound would cost a round trip for every chunk.
+    let staleness = max_staleness.unwrap_or_default().max(STALENESS_DEFAULT);
+    if staleness != STALENESS_OFF && node.view().state.has_users() {
+        let deadline = Instant::now() + node.config().request_timeout();
+        node.recent_view(staleness, deadline).await?;
+    }
+    Ok(())
+}
+
 pub(super) struct StreamAccess {
     permit: PermissionCheck,
     changes: Arc<AuthChangeSubscription>,
     validity: TokenValidity,
-    staleness: Duration,
+    max_staleness: Option<Duration>,
     /// Log index of the state that the stream sends.
     pub(super) index: u64,
 }
@@ -44,19 +58,13 @@ impl StreamAccess {
             permit,
             changes: (api.node.auth_changes()).subscribe(move |state| check(state).is_err()),
             validity: validity.unwrap_or_default(),
-            // A stricter bound would cost a round trip for every chunk.
-            staleness: api.max_staleness.unwrap_or_default().max(STALENESS_DEFAULT),
+            max_staleness: api.max_staleness,
             index: 0,
         }
     }
 
-    /// Waits until the member would know of an auth change that is older than the bound on staleness.
     pub(super) async fn wait_until_recent(&self, node: &Node) -> Result<(), NodeError> {
-        if self.staleness != STALENESS_OFF && node.view().state.has_users() {
-            let deadline = Instant::now() + node.config().request_timeout();
-            node.recent_view(self.staleness, deadline).await?;
-        }
-        Ok(())
+        wait_for_next_chunk(node, self.max_staleness).await
     }
 
     /// Checks that the stream may send a chunk while the member is in `state`.

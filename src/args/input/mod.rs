@@ -1,11 +1,11 @@
 //! Merges flag values from the command line, environment variables and the configuration file, and parses them once.
 
 mod arguments;
-mod certificate_flags;
 mod command_line;
 mod environment;
 mod feature_gates;
 mod merged;
+mod restrictions;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -57,7 +57,7 @@ pub(crate) fn read(
         let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
         let ignored = from_environment.iter().chain(&from_command_line);
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
-        certificate_flags::check_ignored(ignored.clone(), &given)?;
+        restrictions::check_ignored(ignored.clone(), &given)?;
         warnings.extend(format_warning(
             "ignoring flags and variables because a configuration file is given",
             ignored.map(UserSuppliedFlagValue::label),
@@ -68,14 +68,11 @@ pub(crate) fn read(
             "ignoring unknown variables",
             unknown_variables,
         ));
-        let merged = MergedFlagValues::new([from_environment, from_command_line])?;
-        if let Some(reason) =
-            environment::find_misspelt(&variables, |name| merged.get(name).is_some())
-        {
-            return Err(usage_error(reason));
-        }
-        merged
+        MergedFlagValues::new([from_environment, from_command_line])?
     };
+    if let Some(reason) = environment::find_misspelt(&variables, |it| merged.get(it).is_some()) {
+        return Err(usage_error(reason));
+    }
     warnings.extend(format_warning(
         "ignoring flags that have no effect",
         merged.ignored_flags()?,

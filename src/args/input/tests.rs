@@ -170,7 +170,11 @@ fn configuration_file_must_repeat_a_flag_that_requires_certificates() {
         let file = |_: &Path| Ok(command_line::parse_flags([OsString::from(in_file)]).unwrap());
         read(words, [], file).err().map(|it| it.to_string())
     };
-    for flag in ["--client-cert-auth", "--peer-crl-file=a"] {
+    for flag in [
+        "--client-cert-auth",
+        "--peer-crl-file=a",
+        "--host-whitelist=a",
+    ] {
         let text = error(flag, "--name=m").unwrap();
         assert!(text.contains("would be ignored"), "{text}");
         assert_eq!(error(flag, flag), None);

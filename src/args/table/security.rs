@@ -31,7 +31,7 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("peer-cert-allowed-hostname", ALL, List),
     supported("peer-skip-client-san-verification", SINCE_6, Bool),
     renamed("experimental-peer-skip-client-san-verification", ALL, "peer-skip-client-san-verification"),
-    ignored("peer-enforce-client-san-verification", GATEHOUSE_ONLY, Bool, &["true"], "only --peer-skip-client-san-verification turns the check off"),
+    ignored("peer-enforce-client-san-verification", GATEHOUSE_ONLY, Bool, &[], "only --peer-skip-client-san-verification turns the check off"),
     supported("self-signed-cert-validity", SINCE_5, Count),
     supported("cipher-suites", ALL, List),
     supported("tls-min-version", SINCE_5, Text),

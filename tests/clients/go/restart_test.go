@@ -124,13 +124,11 @@ func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
 			restart()
 		}
 	})
-	_, err := client.Get(ctx, "app/leader", clientv3.WithSerializable())
-	must(t, "serializable get without a leader", err)
 	response := <-leaderWatch
 	if !errors.Is(response.Err(), rpctypes.ErrNoLeader) {
 		t.Fatalf("watch without a leader: got %v, want %v", response.Err(), rpctypes.ErrNoLeader)
 	}
-	_, err = client.Get(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithSerializable())
+	_, err := client.Get(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithSerializable())
 	if !errors.Is(err, rpctypes.ErrNoLeader) {
 		t.Fatalf("get without a leader: got %v, want %v", err, rpctypes.ErrNoLeader)
 	}

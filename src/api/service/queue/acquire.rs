@@ -193,7 +193,7 @@ impl LockAcquisitionTask {
                     return true;
                 }
                 () = validity.ended() => Err(invalid_token()),
-                error = self.wait_for_denial(entry) => Err(error.into()),
+                error = self.wait_for_denial(entry) => Err(error),
                 // The clock may have jumped past the expiry without waking the branch above.
                 waited = self.wait_until_first(entry) => validity.check().map_err(|_| invalid_token()).and(waited),
                 never = self.renew(entry, granted) => match never {},
@@ -210,23 +210,21 @@ impl LockAcquisitionTask {
         !send_reply(reply, result).await || has_failed
     }
 
-    /// Waits for an auth change that denies the wait. Unlike a view, this shows one that the same batch undoes.
-    async fn wait_for_denial(&self, entry: &LockQueueEntry) -> ApplyError {
+    /// Waits for an auth change that denies the wait. Unlike a view, this shows one that the same batch undoes. A snapshot
+    /// with auth changes can hide one, and ends the wait too.
+    async fn wait_for_denial(&self, entry: &LockQueueEntry) -> ApiError {
         let waiter = (
             self.caller.clone(),
             entry.queue_range.clone(),
             entry.key.clone(),
         );
         let permit = move |state: &State| state.permit_waiting(&waiter.0, &waiter.1, &waiter.2);
-        let (check, mut index) = (permit.clone(), 0);
+        let check = permit.clone();
         let changes = (self.api.node.auth_changes()).subscribe(move |state| check(state).is_err());
-        while let Some(state) = changes.after(index).await {
-            match permit(&state) {
-                Ok(()) => index = state.meta().applied_index,
-                Err(error) => return error,
-            }
-        }
-        pending().await
+        let Some(state) = changes.after(0).await else {
+            return pending().await;
+        };
+        (permit(&state).err()).map_or(ApiError::StreamInterrupted, ApiError::from)
     }
 
     /// Waits until `entry` is first in the queue of clients that wait for the lock. Because the local state may be

@@ -17,6 +17,8 @@ pub(super) struct ActiveWatch {
     pub(super) options: WatchOptions,
     /// Start revision that the client requested, or 0 to start at the current revision.
     pub(super) start_revision: i64,
+    /// Revision of the state in which the watch was created.
+    pub(super) created_at: i64,
     /// Revision of the last event sent, or at which the watch started. A client that resumes the watch may ask for it.
     pub(super) sent_revision: i64,
     /// Whether the client knows no position but the revision of the watch's creation, whose events are not part of the watch.

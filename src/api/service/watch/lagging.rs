@@ -2,6 +2,7 @@
 
 use super::responses::{self, event_responses};
 use super::{Api, ApiError, CallContext, LaggingWatch, WatchStreamHandler};
+use crate::api::service::stream_access::wait_for_next_chunk;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_reads};
@@ -23,6 +24,12 @@ where
     /// Advances a lagging watch until it has caught up or read a full batch. If it is still behind, it is queued again.
     pub(super) async fn take_turn(&mut self, mut lagging: LaggingWatch) -> Result<(), ApiError> {
         let from = lagging.from;
+        let id = self.ids.get(&lagging.number);
+        let watch = id.and_then(|id| self.watches.get(id));
+        // Events from before the watch are a read of old data, like the chunks of a RangeStream.
+        if watch.is_some_and(|it| from <= it.created_at) && self.api.node.config().watch.rechecks {
+            wait_for_next_chunk(&self.api.node, self.api.max_staleness).await?;
+        }
         for _ in 0..CATCH_UP_ATTEMPTS {
             match self.catch_up_from_store(&mut lagging)? {
                 None => return Ok(()),

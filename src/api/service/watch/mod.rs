@@ -385,6 +385,7 @@ where
             range,
             options: WatchOptions::of(&message),
             start_revision: start,
+            created_at: view.state.meta().kv_revision,
             sent_revision: if start == 0 {
                 view.state.meta().kv_revision
             } else {

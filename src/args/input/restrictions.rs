@@ -1,10 +1,14 @@
-//! Rejects input in which a flag that requires certificates would be ignored. etcd starts with it, and leaves the port open.
+//! Rejects input in which a flag that restricts access would be ignored. etcd starts with it, and leaves the port open.
 
 use super::value::UserSuppliedFlagValue;
 use crate::args::usage::usage_error;
 
-/// The flags that require or revoke certificates.
-const REQUIREMENTS: [&str; 10] = [
+/// The flags that restrict access.
+const REQUIREMENTS: [&str; 14] = [
+    "host-whitelist",
+    "max-staleness",
+    "tls-min-version",
+    "cipher-suites",
     "client-crl-file",
     "peer-crl-file",
     "client-cert-auth",
