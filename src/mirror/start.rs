@@ -80,7 +80,7 @@ async fn obstacle_to_resuming(
     let is_same_source = position.cluster == source.cluster_id
         && position.revision <= source.revision
         && matches_fingerprint(from, settings, position).await?
-        && !(source.revision >= SKIP_MIN && was_skipped(from, settings, position.revision).await?);
+        && !was_skipped(from, settings, position.revision, source.revision).await?;
     Ok(if !is_same_source {
         Some(
             "the destination holds a copy of another cluster, or of a different history of the source (as after a \
@@ -102,14 +102,16 @@ async fn was_skipped(
     from: &ClusterClient,
     settings: &MirrorSettings,
     revision: i64,
+    current: i64,
 ) -> Result<bool, MirrorError> {
     let key = range_request(settings, 0).key;
     let is_readable =
         async |revision| Ok(unless_compacted(from.get(&key, revision).await)?.is_some());
-    if is_readable(revision).await? {
+    if current < SKIP_MIN || is_readable(revision).await? {
         return Ok(false);
     }
-    if is_readable(1).await? {
+    // A later compaction hides the skip, but not the distance.
+    if current - revision >= SKIP_MIN || is_readable(1).await? {
         return Ok(true);
     }
     let from_the_start = pb::WatchCreateRequest {

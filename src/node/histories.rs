@@ -2,7 +2,8 @@
 //! sender, and the response to a stream that of its receiver.
 //!
 //! A member without an id is admitted by all members with its origin, unless they know that it has run. A member stores the id
-//! before it publishes its client URLs, so such a member has lost its data, or has been restored again.
+//! before it publishes its client URLs, so such a member has lost its data, or has been restored again. Likewise, a member
+//! with data of an earlier release belongs to no history in which it has never run.
 
 use crate::pb::gatehousepb as pb;
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
@@ -33,6 +34,7 @@ pub(super) struct PeerHistories {
 #[derive(Default)]
 struct Known {
     own: ClusterHistory,
+    members: BTreeSet<u64>,
     have_run: BTreeSet<u64>,
     /// The id in the latest frame of each peer.
     reported: BTreeMap<u64, HistoryId>,
@@ -48,7 +50,28 @@ struct Known {
 pub(super) struct Dial {
     peer: u64,
     pub(super) own: ClusterHistory,
-    peer_has_run: bool,
+    peer_run: PeerRun,
+}
+
+/// Whether a peer has run in this member's history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PeerRun {
+    Yes,
+    /// It is a member that had not, when this member last caught up.
+    No,
+    Unclear,
+}
+
+impl Known {
+    fn run_of(&self, peer: u64, own: u64) -> PeerRun {
+        if self.have_run.contains(&peer) {
+            PeerRun::Yes
+        } else if self.have_run.contains(&own) && self.members.contains(&peer) {
+            PeerRun::No
+        } else {
+            PeerRun::Unclear
+        }
+    }
 }
 
 impl PeerHistories {
@@ -85,6 +108,7 @@ impl PeerHistories {
     pub(super) fn applied(&self, state: &State, members_changed: bool) -> bool {
         let mut known = self.known();
         if members_changed {
+            known.members = state.members().map(|(id, _)| id).collect();
             let have_run = state.members().filter(|(_, it)| !it.client_urls.is_empty());
             known.have_run.extend(have_run.map(|(id, _)| id));
             known.reported.retain(|id, _| state.member(*id).is_some());
@@ -111,11 +135,11 @@ impl PeerHistories {
     pub(super) fn check_stream(
         &self,
         sender: Option<u64>,
-        other: ClusterHistory,
+        metadata: &MetadataMap,
     ) -> Result<(), Status> {
         let known = self.known();
-        let has_run = sender.is_some_and(|id| known.have_run.contains(&id));
-        admit(belong_together(known.own, other, has_run))
+        let run = sender.map_or(PeerRun::Unclear, |id| known.run_of(id, self.member_id));
+        admit(belong_together(known.own, metadata, run))
     }
 
     /// Rejects a frame of an open stream, if either member has meanwhile got an id that the other does not have.
@@ -131,7 +155,7 @@ impl PeerHistories {
         Dial {
             peer,
             own: known.own,
-            peer_has_run: known.have_run.contains(&peer),
+            peer_run: known.run_of(peer, self.member_id),
         }
     }
 
@@ -143,8 +167,7 @@ impl PeerHistories {
         response: Option<Result<&MetadataMap, &Status>>,
     ) -> bool {
         let mut known = self.known();
-        let differs =
-            |metadata| !belong_together(dial.own, history_of(metadata), dial.peer_has_run);
+        let differs = |metadata| !belong_together(dial.own, metadata, dial.peer_run);
         let is_foreign = match response {
             Some(Ok(metadata)) => differs(metadata),
             Some(Err(status)) if status.message() == OTHER_HISTORY => dial.own == known.own,
@@ -205,8 +228,17 @@ fn upgrade_request_id(ids: &[HistoryId], fresh: u64) -> Option<u64> {
     drawn.or((!ids.contains(&HistoryId::Pending)).then_some(fresh))
 }
 
-fn belong_together(own: ClusterHistory, other: ClusterHistory, other_has_run: bool) -> bool {
-    own.admits(other) && !(other_has_run && other.id == HistoryId::Pending)
+fn belong_together(own: ClusterHistory, metadata: &MetadataMap, run: PeerRun) -> bool {
+    let other = history_of(metadata);
+    let is_foreign = match (own.id, other.id) {
+        (_, HistoryId::Pending) => run == PeerRun::Yes,
+        // The peer has been upgraded, so it has run under an earlier release.
+        (HistoryId::Drawn(_), HistoryId::Unknown) => {
+            run == PeerRun::No && metadata.get_bin(HISTORY_KEY).is_some()
+        }
+        _ => false,
+    };
+    own.admits(other) && !is_foreign
 }
 
 fn admit(is_admitted: bool) -> Result<(), Status> {
@@ -229,6 +261,17 @@ pub(super) fn history_of(metadata: &MetadataMap) -> ClusterHistory {
 mod tests {
     use super::HistoryId::{Drawn, Joining, Pending, Unknown};
     use super::*;
+
+    #[test]
+    fn data_of_an_earlier_release_belongs_to_no_history_in_which_it_has_never_run() {
+        let [own, old] = [Drawn(1), Unknown].map(|id| ClusterHistory { origin: 0, id });
+        let (mut upgraded, not_upgraded) = (MetadataMap::new(), MetadataMap::new());
+        attach_history(old, &mut upgraded);
+        let runs = [PeerRun::Yes, PeerRun::No, PeerRun::Unclear];
+        let admitted = |metadata| runs.map(|run| belong_together(own, metadata, run));
+        assert_eq!(admitted(&upgraded), [true, false, true]);
+        assert_eq!(admitted(&not_upgraded), [true; 3]);
+    }
 
     #[test]
     fn upgrade_gives_members_without_an_id_the_one_that_others_have() {

@@ -78,7 +78,9 @@ fn empty_staging_dir(staging: &Path) -> Result<File, ProgramError> {
         let locked = lock_temporary(staging)?;
         let files = staging.read_dir()?.map(|entry| Ok(entry?.path()));
         let files = files.collect::<io::Result<Vec<_>>>()?;
-        if let Some(other) = files.iter().find(|file| !is_member_file(file)) {
+        // A member that has run there has left this file.
+        let is_foreign = |file: &&PathBuf| !is_member_file(file) || file.ends_with(LAST_START_FILE);
+        if let Some(other) = files.iter().find(is_foreign) {
             let reason = format!("it exists already, and contains {}", other.display());
             return Err(io::Error::other(reason));
         }

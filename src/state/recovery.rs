@@ -28,6 +28,11 @@ impl State {
         self.kv.skips.end_of(revision)
     }
 
+    /// Returns the revision that is `count` revisions before the current one, not counting skipped ones.
+    pub(crate) fn revision_before(&self, count: i64) -> i64 {
+        self.kv.skips.count_back(self.kv.revision, count)
+    }
+
     /// Computes the new metadata and the store writes for `--force-new-cluster`. They make these changes:
     ///
     /// - All members except `survivor` are removed, and `survivor` becomes a voter.

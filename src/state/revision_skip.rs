@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-/// Minimum number of skipped revisions. It exceeds the writes that a cluster makes after a backup of any use.
+/// Number of skipped revisions if the clock is behind. It exceeds the writes that a cluster makes after a backup of any use.
 pub(crate) const SKIP_MIN: i64 = 1_000_000_000;
 
 /// Every skip ends at a multiple of this number.
@@ -26,7 +26,11 @@ pub(crate) fn revision_floor(unix_nanos: i64) -> i64 {
 
 /// Returns the revision at which a cluster continues after it has recovered `revision`.
 pub(super) fn skip_end(revision: i64, floor: i64) -> i64 {
-    let lowest = (revision + SKIP_MIN).max(floor.min(FLOOR_MAX));
+    // Unlike a fixed distance, the floor also differs between two recoveries of one revision.
+    let lowest = match floor.min(FLOOR_MAX) {
+        floor if floor > revision.max(SKIP_MIN) => floor,
+        _ => revision + SKIP_MIN,
+    };
     (lowest / SKIP_UNIT + 1) * SKIP_UNIT
 }
 
@@ -64,6 +68,17 @@ impl RevisionSkips {
         self.0 = skips.into();
     }
 
+    /// Returns the revision that is `count` revisions before `newest`, not counting skipped ones.
+    pub(super) fn count_back(&self, newest: i64, count: i64) -> i64 {
+        let skips = self.0.iter().rev();
+        skips.fold(newest.saturating_sub(count), |it, (last, end)| {
+            match it < *end {
+                true => it.saturating_sub(end - last - 1),
+                false => it,
+            }
+        })
+    }
+
     /// If `revision` was skipped, returns the revision at which the cluster continued.
     pub(super) fn end_of(&self, revision: i64) -> Option<i64> {
         let mut skips = self.0.iter();
@@ -85,6 +100,15 @@ mod tests {
             [1_000_010_000, 22_216_320_010_000, 22_216_320_110_000]
         );
         assert!(ends.into_iter().all(is_skip_end));
+        let again = [60, 61].map(|it| skip_end(ends[1], revision_floor(at(1_800_000_000 + it))));
+        assert_eq!(again, [ends[1] + 6_000_000, ends[1] + 6_100_000]);
+    }
+
+    #[test]
+    fn counting_back_leaves_out_skipped_revisions() {
+        let skips = RevisionSkips([(3, 100), (101, 200)].into());
+        let revisions = [0, 1, 2, 3, 4, 5].map(|count| skips.count_back(201, count));
+        assert_eq!(revisions, [201, 200, 101, 100, 3, 2]);
     }
 
     #[test]

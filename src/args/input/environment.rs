@@ -22,7 +22,7 @@ pub(super) fn find_misspelt(
     variables.iter().find_map(|(variable, value)| {
         let is_off = ["", "false", "0"].iter().any(|off| value.eq_ignore_ascii_case(off));
         let (variable, lower) = (variable.to_str()?, variable.to_str()?.to_lowercase());
-        let rest = ["etcd_", "gatehouse_"].iter().find_map(|it| lower.strip_prefix(it))?;
+        let rest = ["etcd_", "ectd_", "gatehouse_"].iter().find_map(|it| lower.strip_prefix(it))?;
         let is_known = parse_variables([(variable.into(), value.clone())]).0.len() == 1;
         let names = table::security_flag_names().filter(is_supported).chain(DATA_DIR_NAMES);
         let name = closest(rest, names, CHARACTERS_PER_ERROR)?;

@@ -1,6 +1,7 @@
-//! Rejects input in which a flag that restricts access would be ignored. etcd starts with it, and leaves the port open.
+//! Rejects input in which a flag that restricts access or selects the data would be ignored. etcd starts with it, and
+//! leaves the port open or serves an empty store.
 
-use super::value::UserSuppliedFlagValue;
+use super::value::{FlagValueSource, UserSuppliedFlagValue};
 use crate::args::usage::usage_error;
 
 /// The flags that restrict access.
@@ -28,7 +29,10 @@ pub(super) fn check_ignored<'a>(
 ) -> Result<(), clap::Error> {
     let lost = ignored.find(|given| {
         let name = given.flag.name;
-        REQUIREMENTS.contains(&name) && is_on(given) && !sets(file, name)
+        // The image and the package always set the variable for the data directory.
+        let selects_data = name == "force-new-cluster"
+            || name == "data-dir" && matches!(given.source, FlagValueSource::CommandLine);
+        (selects_data || REQUIREMENTS.contains(&name)) && is_on(given) && !sets(file, name)
     });
     lost.map_or(Ok(()), |given| {
         Err(usage_error(format!(

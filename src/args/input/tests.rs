@@ -174,6 +174,8 @@ fn configuration_file_must_repeat_a_flag_that_requires_certificates() {
         "--client-cert-auth",
         "--peer-crl-file=a",
         "--host-whitelist=a",
+        "--data-dir=a",
+        "--force-new-cluster",
     ] {
         let text = error(flag, "--name=m").unwrap();
         assert!(text.contains("would be ignored"), "{text}");
@@ -246,7 +248,7 @@ fn config_file_disables_flags_and_environment_variables() {
             column: 7,
         },
     };
-    let words = ["--data-dir=d", "--config-file=etcd.yml"].map(OsString::from);
+    let words = ["--wal-dir=d", "--config-file=etcd.yml"].map(OsString::from);
     let environment = variables(&[
         ("ETCD_NAME", "of-variable"),
         ("ETCD_CONFIG_FILE", "other.yml"),
@@ -261,7 +263,7 @@ fn config_file_disables_flags_and_environment_variables() {
     assert_eq!(
         read.warnings,
         [
-            "ignoring flags and variables because a configuration file is given: ETCD_NAME, --data-dir"
+            "ignoring flags and variables because a configuration file is given: ETCD_NAME, --wal-dir"
         ]
     );
 }
@@ -273,6 +275,7 @@ fn variable_that_nearly_names_an_unset_data_directory_or_security_setting_is_ref
         ("ETCD_DATA_DRI", "--data-dir"),
         ("ETCD_DATA_DIRECTORY", "--data-dir"),
         ("etcd_data_dir", "--data-dir"),
+        ("ECTD_DATA_DIR", "--data-dir"),
         ("GATEHOUSE_DATA_DIR", "--data-dir"),
         ("ETCD_CERTFILE", "--cert-file"),
         ("ETCD_PEER_CRT_FILE", "--peer-cert-file"),

@@ -91,7 +91,8 @@ impl AutoCompactor {
 
     fn start_if_due(&self, schedule: &mut CompactionSchedule) -> Option<RunningCompaction<'_>> {
         let started = self.clock.mono();
-        let revision = schedule.due(started, self.revision())?;
+        let view = self.node.view();
+        let revision = schedule.due(started, |count| view.state.revision_before(count))?;
         assert!(
             !cfg!(simulated) || self.node.check_leads().is_ok(),
             "only the leader's retention counts"

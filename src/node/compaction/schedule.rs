@@ -106,9 +106,9 @@ impl CompactionSchedule {
         }
     }
 
-    /// Returns the revision to compact to, or `None` if no compaction is due. `newest` is the current revision. The
-    /// leader calls this method after a sampling interval.
-    pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
+    /// Returns the revision to compact to, or `None` if no compaction is due. `before` counts revisions back from the
+    /// current one. The leader calls this method after a sampling interval.
+    pub(super) fn due(&mut self, now: Duration, before: impl Fn(i64) -> i64) -> Option<i64> {
         let revision = match &mut self.mode {
             CompactionRetentionMode::Time {
                 retention,
@@ -123,10 +123,10 @@ impl CompactionSchedule {
                 *wait = interval(*retention);
                 oldest
             }
-            CompactionRetentionMode::Count(count) => newest.saturating_sub(*count),
+            CompactionRetentionMode::Count(count) => before(*count),
         };
         let revision = if planted(Bug::AutoCompactionA) {
-            newest
+            before(0)
         } else {
             revision
         };
@@ -193,7 +193,7 @@ mod tests {
             if !leads(at) {
                 continue;
             }
-            if let Some(due) = schedule.due(now, revision(i64::from(at))) {
+            if let Some(due) = schedule.due(now, |count| revision(i64::from(at)) - count) {
                 compacted.push((at, due));
                 if works(at) {
                     schedule.record_compaction(now, due);

@@ -127,7 +127,7 @@ impl Peer for PeerService {
         let member = Arc::clone(&self.member);
         let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
         let history = history_of(request.metadata());
-        member.histories.check_stream(sender, history)?;
+        member.histories.check_stream(sender, request.metadata())?;
         (member.check_version(request.metadata())).map_err(|mut rejection| {
             member.histories.attach(rejection.metadata_mut());
             rejection

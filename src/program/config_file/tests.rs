@@ -386,6 +386,7 @@ fn key_that_nearly_names_an_unset_data_directory_is_refused() {
         "data_dir: /a",
         "dataDir: /a",
         "data-dri: /a",
+        "ETCD_DATA_DIR: /a",
         "data-directory: /a",
         "etcd:\n  data-dir: /a",
     ] {

@@ -139,7 +139,9 @@ impl ProgressReporter {
             _ if !is_zero || !self.compares_access => progress.to_string(),
             Some(AccessVerdict::NoWider) => progress.to_string(),
             Some(AccessVerdict::Denied) => {
-                format!("{progress}; users and roles not compared, which needs the role root")
+                "following: the keys are copied, but comparing users and roles needs the role root; use such a user, or \
+                 --skip-auth-check"
+                    .to_owned()
             }
             Some(AccessVerdict::Wider(_)) => {
                 "following: the keys are copied, but the destination allows more than the source"

@@ -52,12 +52,12 @@ fn member_starts_after_a_restore_without_cluster_flags() {
         &run_to_exit(member.command()),
         "a restore into it has not finished",
     );
-    fs::write(unfinished.join("notes"), "").unwrap();
-    assert_failed(
-        &restore(&snapshot, &member.data_dir, &[]),
-        "restoring/notes",
-    );
-    fs::rename(unfinished.join("notes"), unfinished.join("member.redb")).unwrap();
+    for name in ["notes", "member.last-start"] {
+        fs::write(unfinished.join(name), "").unwrap();
+        let refused = restore(&snapshot, &member.data_dir, &[]);
+        assert_failed(&refused, &format!("restoring/{name}"));
+        fs::rename(unfinished.join(name), unfinished.join("member.redb")).unwrap();
+    }
     let running = fs::File::open(&unfinished).unwrap();
     running.lock().unwrap();
     assert_failed(
@@ -131,10 +131,9 @@ fn restore_with_bump_revision_flag_raises_the_store_revision() {
         let root = GrpcTestClient::anonymous(&member.address())
             .logged_in("root", "rootpw")
             .await;
-        assert_eq!(
-            root.set("k", "v").await.unwrap().header.unwrap().revision,
-            bumped + 1
-        );
+        // The amount alone could be below the revisions of an earlier recovery.
+        let written = root.set("k", "v").await.unwrap().header.unwrap().revision;
+        assert!(written > 1 << 44, "{written}");
         let watch = pb::WatchCreateRequest {
             key: "gone".into(),
             start_revision: 3,

@@ -338,7 +338,7 @@ impl History {
 
 // Histories hold millions of events, so large or rare data is boxed.
 const _: () = assert!(size_of::<Event>() <= 56);
-const _: () = assert!(size_of::<EntryAppliedEvent>() <= 120);
+const _: () = assert!(size_of::<EntryAppliedEvent>() <= 128);
 
 /// Kind and details of an event in a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -666,11 +666,8 @@ pub struct EntryAppliedEvent {
     /// Whether auth is enabled after the log entry was applied.
     pub auth_enabled: bool,
     /// For an `auto-compact` log entry, the key-value revision up to which the entry compacts the store.
-    ///
-    /// The field is only 32 bits wide. No history has larger revisions, and a wider field would make every
-    /// `EntryAppliedEvent` record larger.
     #[serde(default, skip_serializing_if = "is_zero_revision")]
-    pub compacted: u32,
+    pub compacted: i64,
     /// Key-value revision after the log entry was applied.
     pub kv_revision: i64,
     /// Running hash over all log entries that the member has applied, up to and including this entry.
@@ -738,6 +735,6 @@ fn is_zero_count(number: &u64) -> bool {
     clippy::trivially_copy_pass_by_ref,
     reason = "serde passes a reference"
 )]
-fn is_zero_revision(number: &u32) -> bool {
+fn is_zero_revision(number: &i64) -> bool {
     *number == 0
 }

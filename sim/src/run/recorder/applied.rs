@@ -61,16 +61,13 @@ fn decision(applied: &state::AppliedEntry) -> Text {
 }
 
 /// Returns the target revision if `command` is an automatic compaction.
-fn auto_compaction_revision(command: &Command) -> Option<u32> {
+fn auto_compaction_revision(command: &Command) -> Option<i64> {
     match command {
         Command {
             caller: Caller::INTERNAL,
             op: state::Op::Compact(revision),
             ..
-        } => Some(
-            u32::try_from(*revision)
-                .expect("a revision fits in u32, because the number of events in a run is limited"),
-        ),
+        } => Some(*revision),
         _ => None,
     }
 }

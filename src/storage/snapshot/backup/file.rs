@@ -64,13 +64,13 @@ impl<F: Read + Seek> BackupFile<F> {
     }
 
     /// Arranges for the restore to add `amount` to the key-value revision, and to compact the history at the new
-    /// revision. With 0, the restored cluster continues at the backup's revision. This implements `--bump-revision`,
-    /// without which the cluster skips revisions by itself. Call this before [`BackupFile::remarks`].
+    /// revision. Only with 0 does the restored cluster skip no further revisions. This implements `--bump-revision`.
+    /// Call this before [`BackupFile::remarks`].
     ///
     /// # Errors
     /// Returns [`BackupError::RevisionBump`] for a backup in the legacy format.
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), BackupError> {
-        self.skips_revisions = false;
+        self.skips_revisions = amount > 0;
         match &mut self.reader {
             _ if amount == 0 => Ok(()),
             BackupReaderByFormat::Legacy(_) => Err(BackupError::RevisionBump(

@@ -401,5 +401,7 @@ fn member_starts_on_a_data_directory_created_by_etcd_snapshot_restore() {
         let root = EtcdctlRunner::user(&cluster.addresses(), "root:rootpw");
         root.run("get gone").assert_stdout("gone\n4\n");
         assert_eq!(root.run("member list").stdout.lines().count(), size);
+        let compacted = "etcdserver: mvcc: required revision has been compacted";
+        root.run("get gone --rev 1000").assert_error(1, compacted);
     }
 }

@@ -55,7 +55,9 @@ fn mirror_withholds_zero_lag_until_a_revocation_is_repeated_in_the_destination()
     }
     assert_eq!(destination.run("user add extra:pw").code, 0);
     MirrorProcess::start(&from, &to, &[ROOT, "--skip-auth-check"]).wait_for_zero_lag();
-    let line =
-        MirrorProcess::start(&from, &to, &["--user=copier:pw", "--prefix=k"]).wait_for_zero_lag();
-    assert!(line.contains("users and roles not compared"), "{line}");
+    let mirror = MirrorProcess::start(&from, &to, &["--user=copier:pw", "--prefix=k"]);
+    eventually("the denial", || {
+        mirror.log().contains("needs the role root").then_some(())
+    });
+    assert!(!mirror.stop().contains("0 revisions behind"));
 }

@@ -360,9 +360,16 @@ fn check_restore_is_detected(lost_commands: &[&str], restore_flags: &[&str]) {
     set("newer");
     MirrorProcess::start(&source, &target, &[])
         .assert_fails_with("or of a different history of the source");
-    run_commands(&source, &["compact 2"]);
-    MirrorProcess::start(&source, &target, &[])
-        .assert_fails_with("or of a different history of the source");
+    let mut compactions = vec![2];
+    if restore_flags.is_empty() {
+        let written = block_on(async { GrpcTestClient::anonymous(&source).set("k", "1").await });
+        compactions.push(written.unwrap().header.unwrap().revision);
+    }
+    for revision in compactions {
+        run_commands(&source, &[&format!("compact {revision}")]);
+        MirrorProcess::start(&source, &target, &[])
+            .assert_fails_with("or of a different history of the source");
+    }
 }
 
 /// Runs `etcdctl` commands without a user, and returns the output of the last one as words.

@@ -79,7 +79,7 @@ fn compact(
     entry: &AgreedLogEntry<'_>,
     reported: Result<(), Refusal>,
 ) -> ReplayResult {
-    let (index, revision) = (entry.applied.index, i64::from(entry.applied.compacted));
+    let (index, revision) = (entry.applied.index, entry.applied.compacted);
     let op = Op::Compact { revision };
     let expected = pass.model.check(&op);
     if expected != reported {

@@ -107,7 +107,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             let oldest = match op {
                 Some(Op::Compact { revision }) => *revision,
                 None if is_auto_compaction(entry) => {
-                    let oldest = i64::from(entry.applied.compacted);
+                    let oldest = entry.applied.compacted;
                     revisions.auto_compactions.push((entry, oldest));
                     oldest
                 }
@@ -116,6 +116,19 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             revisions.compacted.push((entry.first_applied, oldest));
         }
         revisions
+    }
+
+    /// Returns the revision that is `count` revisions before `newest`. Those that a recovery has skipped do not count.
+    fn revision_before(&self, newest: i64, count: i64) -> i64 {
+        let end = self.written.partition_point(|(it, _)| *it <= newest);
+        let at = usize::try_from(count)
+            .ok()
+            .and_then(|count| end.checked_sub(count));
+        match at {
+            Some(at @ 1..) => self.written[at - 1].0,
+            Some(0) => 1,
+            None => 0,
+        }
     }
 
     fn rules(&self) -> SimpleTokenSettings {
@@ -144,8 +157,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             }
             RecordedCompactionRetention::Revisions(count) => {
                 let newest = entry.applied.kv_revision;
-                let kept = newest.saturating_sub(*oldest);
-                (kept < saturating_i64(count)).then(|| {
+                (*oldest > self.revision_before(newest, saturating_i64(count))).then(|| {
                     let why = format!("the current revision was {newest} and the retention is {count} revisions");
                     too_early(entry, &why)
                 })
@@ -180,7 +192,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         // The margin applies twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(commit.margin_us);
         self.written.iter().find_map(|(revision, entry)| {
-            let due = revision.checked_sub(count).filter(|due| *due > 0)?;
+            let due = Some(self.revision_before(*revision, count)).filter(|due| *due > 0)?;
             let due_us = commit.due_after(entry.first_applied.at_us, length_us);
             if !findings.coverage.count(Rule::Retention, due_us < self.replayed_until_us) {
                 return None;

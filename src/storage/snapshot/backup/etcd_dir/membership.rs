@@ -107,14 +107,14 @@ impl MembershipReplay {
         }
         uncertain_learners.retain(|id| !members.contains_key(id));
         let is_sole_voter = commits_alone && is_alone(&members);
-        let kind = if is_sole_voter && members.len() == 1 {
-            EtcdDataDirOrigin::Single
-        } else if wal.hard_state.term == 1
+        let kind = if wal.hard_state.term == 1
             && base_index > 0
             && base_index == wal.last_index.max(applied)
         {
             // The first election raises the term to 2. Only a restore writes a snapshot while the term is still 1.
             EtcdDataDirOrigin::Restored
+        } else if is_sole_voter && members.len() == 1 {
+            EtcdDataDirOrigin::Single
         } else {
             EtcdDataDirOrigin::Replicated
         };

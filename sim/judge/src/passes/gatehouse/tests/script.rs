@@ -260,11 +260,10 @@ impl TestHistoryBuilder {
 
     /// Commits an automatic compaction up to `revision`. `decision` is the result that the members record: `ok` or an
     /// error message.
-    pub(super) fn compact(&mut self, revision: u32, decision: &str) {
+    pub(super) fn compact(&mut self, revision: i64, decision: &str) {
         let index = self.index() + 1;
         let mut next = self.model().clone();
         if decision == "ok" {
-            let revision = revision.into();
             next.perform(index, &Op::Compact { revision });
         }
         let entry = EntryAppliedEvent {

@@ -76,7 +76,7 @@ pub(super) struct EventLine {
     decision: Option<Text>,
     auth_revision: Option<u64>,
     auth_enabled: Option<bool>,
-    compacted: Option<u32>,
+    compacted: Option<i64>,
     kv_revision: Option<i64>,
     digest: Option<u64>,
     tokens: Option<Box<[RefreshedOrExpiredToken]>>,

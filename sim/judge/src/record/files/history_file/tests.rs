@@ -129,7 +129,7 @@ fn member_events() -> Vec<HistoryEventKind> {
     let compaction = EntryAppliedEvent {
         index: 5,
         kind: "auto-compact".into(),
-        compacted: u32::MAX,
+        compacted: i64::MAX,
         ..login.clone()
     };
     vec![
