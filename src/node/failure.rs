@@ -65,7 +65,8 @@ pub enum MemberError {
          started without data, and the other has data from before that, or from another backup. No data has been \
          exchanged. If the others have the right data, move this member's data directory away, and replace the member. \
          If this member has the right data, stop the others, and restore them from its backup, or start this member with \
-         --force-new-cluster. See docs/recovery.md",
+         --force-new-cluster. A member that replaces another needs an empty directory and --initial-cluster-state \
+         existing. See docs/recovery.md",
         format_members(others)
     )]
     OtherHistory {
