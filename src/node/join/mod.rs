@@ -79,7 +79,9 @@ fn other_initial_members(config: &Config) -> impl Iterator<Item = &ConfigMember>
 
 /// Returns the error message for a member that has run before and has lost its data.
 fn lost_data_message(member_id: u64) -> String {
-    format!("member {member_id:016x} has run before, and its data is not here: correct --data-dir, or {REPLACE}")
+    format!(
+        "member {member_id:016x} has run before, and its data is not here: correct --data-dir, or {REPLACE}"
+    )
 }
 
 async fn fetch_members(

@@ -280,7 +280,14 @@ impl<'h> ForceNewClusterRecovery<'h> {
             _ => None,
         });
         let removals = BTreeSet::from_iter(removals).len() as u64;
-        let smallest_quorum = self.history.header.members.saturating_sub(removals) / 2 + 1;
+        // The header's number of members includes the spare machines.
+        let first_start =
+            (events.iter()).take_while(|it| !matches!(it.what, HistoryEventKind::Applied(_)));
+        let initial = BTreeSet::from_iter(first_start.filter_map(|event| match event.what {
+            HistoryEventKind::Started { member, .. } => Some(member),
+            _ => None,
+        }));
+        let smallest_quorum = (initial.len() as u64).saturating_sub(removals) / 2 + 1;
         let (mut returned, mut pending) = (BTreeSet::new(), BTreeMap::new());
         for event in &events[self.stopped_at..] {
             match &event.what {
