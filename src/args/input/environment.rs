@@ -2,8 +2,8 @@
 
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
 use crate::args::similar_names::{DATA_DIR_NAMES, closest};
-use crate::args::table::{self, FlagSupportLevel};
-use std::ffi::OsString;
+use crate::args::table::{self, FlagSupportLevel, FlagValueType};
+use std::ffi::{OsStr, OsString};
 
 /// Environment variable that lets etcd run on an unsupported architecture. Gatehouse ignores it without a warning.
 const UNSUPPORTED_ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
@@ -16,25 +16,44 @@ pub(super) fn find_misspelt(
     variables: &[(OsString, OsString)],
     is_set: impl Fn(&str) -> bool,
 ) -> Option<String> {
-    let is_supported = |name: &&str| {
-        table::find(name).is_some_and(|flag| matches!(flag.support, FlagSupportLevel::Supported))
-    };
     variables.iter().find_map(|(variable, value)| {
-        let is_off = ["", "false", "0"].iter().any(|off| value.eq_ignore_ascii_case(off));
-        let (variable, lower) = (variable.to_str()?, variable.to_str()?.to_lowercase());
-        let rest = ["etcd_", "ectd_", "gatehouse_"].iter().find_map(|it| lower.strip_prefix(it))?;
-        let is_known = parse_variables([(variable.into(), value.clone())]).0.len() == 1;
-        let names = table::security_flag_names().filter(is_supported).chain(DATA_DIR_NAMES);
-        let name = closest(rest, names, CHARACTERS_PER_ERROR)?;
-        let name = if DATA_DIR_NAMES.contains(&name) { "data-dir" } else { table::find(name)?.name };
-        (!is_off && !is_known && !is_set(name)).then(|| {
+        let name = resembled_flag(variable, &value.to_string_lossy())?;
+        let is_known = parse_variables([(variable.clone(), value.clone())]).0.len() == 1;
+        (!is_known && !is_set(name)).then(|| {
             format!(
                 "the variable {} does not set --{name}: rename it to ETCD_{}, or unset it if the member has run without \
                  that setting and should continue so",
-                variable.escape_debug(),
+                variable.to_string_lossy().escape_debug(),
                 name.to_uppercase().replace('-', "_")
             )
         })
+    })
+}
+
+/// Returns the flag for the data directory or for security that `variable` may be meant to set to `value`.
+fn resembled_flag(variable: &OsStr, value: &str) -> Option<&'static str> {
+    let variable = variable.to_str()?.to_lowercase();
+    let prefixes = ["etcd_", "ectd_", "gatehouse_"];
+    let rest = prefixes.iter().find_map(|it| variable.strip_prefix(it))?;
+    let is_one_of = |words: &[&str]| words.iter().any(|it| value.eq_ignore_ascii_case(it));
+    if is_one_of(&["", "false", "0"]) {
+        return None;
+    }
+    // Clients have variables such as `ETCD_CLIENT_CERT_PATH` and `ETCD_CLIENT_CRT_FILE`.
+    let flags = table::security_flag_names()
+        .filter_map(table::find)
+        .filter(|flag| {
+            matches!(flag.support, FlagSupportLevel::Supported)
+                && (flag.value != FlagValueType::Bool
+                    || is_one_of(&["true", "t", "1", "yes", "on"]))
+                && (!flag.name.contains("crl") || rest.contains("crl"))
+        });
+    let names = flags.map(|flag| flag.name).chain(DATA_DIR_NAMES);
+    let name = closest(rest, names, CHARACTERS_PER_ERROR)?;
+    Some(if DATA_DIR_NAMES.contains(&name) {
+        "data-dir"
+    } else {
+        name
     })
 }
 
