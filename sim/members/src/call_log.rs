@@ -10,7 +10,6 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::ServiceExt as _;
 
-/// Records a call that is dropped while it waits for its response.
 struct Unanswered<'a>(&'a str);
 
 impl Drop for Unanswered<'_> {
@@ -19,17 +18,27 @@ impl Drop for Unanswered<'_> {
     }
 }
 
+/// Awaits one `step` of `call`, and records the call if it is dropped in the meantime.
+pub(crate) async fn record_if_dropped<T>(call: &str, step: impl Future<Output = T>) -> T {
+    let unanswered = Unanswered(call);
+    let output = step.await;
+    std::mem::forget(unanswered);
+    output
+}
+
+pub(crate) fn rpc_name(request: &http::Request<Body>) -> &str {
+    request.uri().path().rsplit('/').next().unwrap_or_default()
+}
+
 /// Sends `request` to the member at `address` through `channel`, and records any failure.
 pub(crate) async fn send(
     address: String,
     channel: Channel,
     request: http::Request<Body>,
 ) -> Result<http::Response<Body>, Status> {
-    let rpc = request.uri().path().rsplit('/').next().unwrap_or_default();
+    let rpc = rpc_name(&request);
     let (call, is_watch) = (format!("{rpc} at {address}"), rpc == "Watch");
-    let unanswered = Unanswered(&call);
-    let response = channel.oneshot(request).await;
-    std::mem::forget(unanswered);
+    let response = record_if_dropped(&call, channel.oneshot(request)).await;
     let response = response.inspect_err(|status| record_status(&call, status))?;
     record_headers(&call, response.headers());
     let (broken_call, mut unread) = (call.clone(), Vec::new());

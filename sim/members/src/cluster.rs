@@ -34,7 +34,7 @@ pub struct Cluster {
     /// Password and roles of each user.
     users: BTreeMap<String, (Password, Vec<String>)>,
     /// Key prefixes of each role.
-    roles: BTreeMap<String, Vec<(Access, String)>>,
+    roles: BTreeMap<String, BTreeMap<String, Access>>,
     /// Heartbeat interval and election timeout.
     pace: Option<(Duration, Duration)>,
     flags: Vec<String>,
@@ -77,11 +77,15 @@ impl Cluster {
         self
     }
 
-    /// Creates a role with `access` to the keys that begin with `prefix`. Call it again to give the role more prefixes.
+    /// Creates a role with `access` to the keys that begin with `prefix`. Call it again to give the role more access.
     #[must_use]
     pub fn role(mut self, name: &str, access: Access, prefix: &str) -> Cluster {
         let prefixes = self.roles.entry(name.to_owned()).or_default();
-        prefixes.push((access, prefix.to_owned()));
+        // A second grant on the same keys would replace the first.
+        let granted = prefixes.entry(prefix.to_owned()).or_insert(access);
+        if *granted != access {
+            *granted = Access::ReadWrite;
+        }
         self
     }
 
@@ -175,7 +179,7 @@ impl Cluster {
         let mut ops = Vec::new();
         for (role, prefixes) in &self.roles {
             ops.push(Op::RoleAdd(role.as_str().into()));
-            for (access, prefix) in prefixes {
+            for (prefix, access) in prefixes {
                 ops.push(Op::RoleGrantPermission(
                     role.as_str().into(),
                     Some(permission(*access, prefix)),

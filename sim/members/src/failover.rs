@@ -77,7 +77,9 @@ impl Failover {
         self,
         request: http::Request<Body>,
     ) -> Result<http::Response<Body>, Status> {
-        let Endpoint { address, channel } = self.select().await?;
+        let call = format!("{} (not sent yet)", call_log::rpc_name(&request));
+        let Endpoint { address, channel } =
+            call_log::record_if_dropped(&call, self.select()).await?;
         let mut guard = self.guard(address.clone());
         let response = call_log::send(address, channel, request).await?;
         // An early error has its status in the headers. Every other call has it in the trailers.

@@ -270,8 +270,11 @@ impl Members {
 
     /// Ends all crashes, pauses and partitions.
     pub(crate) fn heal(&self) {
-        for machine in &self.machines {
+        for (member, machine) in (1..).zip(&self.machines) {
             machine.resume();
+            if self.admin.progress.lock().has_stopped(member) {
+                self.kill(member);
+            }
             if machine.condition() == MachineRunState::Down {
                 machine.start();
             }
@@ -280,6 +283,7 @@ impl Members {
                 self.net.unclog_link(machine.node(), peer.node());
             }
         }
+        timeline::record_change("heal all faults".to_owned());
     }
 
     fn clog_link(&self, one: u64, other: u64) {

@@ -1,7 +1,6 @@
 //! A seeded schedule of faults.
 
 use crate::members::Members;
-use crate::timeline;
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -24,7 +23,8 @@ impl Members {
     /// and some hit all. The seed alone decides their kinds, targets and lengths.
     ///
     /// Returns once every member is up and connected, and the cluster has a quorum. So the call also ends the crashes,
-    /// pauses and partitions that the test has caused.
+    /// pauses and partitions that the test has caused, and restarts a member that a disk error has stopped. It does not
+    /// heal disks or clocks, and a call that is dropped early leaves its current fault in place.
     pub async fn inject_faults(&self, duration: Duration) {
         let mut rng = self.fault_rng();
         let end = Instant::now() + duration;
@@ -46,7 +46,6 @@ impl Members {
             }
             wait(rng.u64(FAULT_MS)).await;
             self.heal();
-            timeline::record_change("heal all faults".to_owned());
         }
     }
 }

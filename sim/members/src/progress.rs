@@ -39,6 +39,11 @@ impl Progress {
         self.nodes[&self.leader?.1].upgrade()?.get().cloned()
     }
 
+    /// Whether the program of `member` has ended, as it does after a disk error.
+    pub(crate) fn has_stopped(&self, member: u64) -> bool {
+        self.nodes[&member].strong_count() == 0
+    }
+
     pub(crate) fn end_leadership(&mut self, member: u64) {
         self.leader.take_if(|(_, leader)| *leader == member);
     }
@@ -60,7 +65,11 @@ impl Progress {
             && !was_renewed
             && let Some(change) = describe_access_change(&command.op)
         {
-            timeline::record_change(change);
+            if is_expiry && !self.requests.contains_key(&command.request_id) {
+                timeline::record_expiry(change);
+            } else {
+                timeline::record_change(change);
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Builds the shell command that repeats one seed of a test.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::os::unix::process::parent_id;
 use std::path::Path;
@@ -7,26 +8,39 @@ use std::path::Path;
 /// madsim's variable for the seed.
 pub(crate) const SEED: &str = "MADSIM_TEST_SEED";
 
-/// Other variables that affect the build or the run.
-const VARIABLES: [&str; 6] = [
+/// Variable for the real seconds that a task may run without yielding.
+pub(crate) const STALL_LIMIT: &str = "GATEHOUSE_MADSIM_STALL_LIMIT";
+
+/// Name prefixes of the other variables that affect the build or the run. `CARGO_` alone would also print the tokens
+/// of registries.
+const VARIABLES: [&str; 10] = [
+    STALL_LIMIT,
     "MADSIM_TEST_CONFIG",
     "MADSIM_TEST_TIME_LIMIT",
     "MADSIM_TEST_CHECK_DETERMINISM",
     "MADSIM_ALLOW_SYSTEM_THREAD",
-    "CARGO_TARGET_DIR",
+    "CARGO_BUILD_",
+    "CARGO_ENCODED_RUSTFLAGS",
+    "CARGO_PROFILE_",
+    "CARGO_TARGET_",
     "RUSTFLAGS",
 ];
 
 pub(crate) fn repeat_command(test: &str, seed: u64) -> String {
     let quote = |word: &str| shlex::try_quote(word).unwrap_or_default().into_owned();
-    let variables = VARIABLES.iter().filter_map(|name| {
-        let value = env::var(name).ok()?;
-        Some(format!("{name}={}", quote(&value)))
+    let variables = BTreeMap::from_iter(env::vars_os());
+    let variables = variables.iter().filter_map(|(name, value)| {
+        let (name, value) = (name.to_str()?, value.to_str()?);
+        let has_effect = VARIABLES.iter().any(|prefix| name.starts_with(prefix));
+        has_effect.then(|| format!("{name}={}", quote(value)))
     });
     let own_program = || vec![env::current_exe().unwrap_or_default().display().to_string()];
     let program = cargo_command().unwrap_or_else(own_program);
     let mut words = vec![format!("{SEED}={seed}")];
     words.extend(variables.chain(program.iter().map(|word| quote(word))));
+    if env::args_os().any(|word| word == "--ignored" || word == "--include-ignored") {
+        words.push("--include-ignored".to_owned());
+    }
     format!("{} --exact {}", words.join(" "), quote(test))
 }
 

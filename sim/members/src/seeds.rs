@@ -4,16 +4,17 @@
 //! other crates have such state too, so a run would depend on the runs before it. The test's program is therefore
 //! started again for each seed, and runs only this test.
 
-use crate::repeat_command::{SEED, repeat_command};
+use crate::repeat_command::{SEED, STALL_LIMIT, repeat_command};
 use crate::{logging, syscall_shim, timeline};
 use madsim::runtime::{Builder, Runtime};
+use madsim::time::TimeHandle;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use std::{env, thread};
 use tracing::Level;
@@ -28,6 +29,11 @@ const PASSED: i32 = 77;
 
 /// Default limit of simulated time. Heartbeats never end, so madsim cannot notice that a test waits for ever.
 const TIME_LIMIT: Duration = Duration::from_hours(1);
+
+/// Default of [`STALL_LIMIT`].
+const STALL_SECONDS: u64 = 30;
+
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// IP address of the node that runs the test.
 const TEST_ADDRESS: [u8; 4] = [10, 78, 0, 1];
@@ -51,6 +57,7 @@ thread_local! {
 /// | `MADSIM_TEST_TIME_LIMIT` | the simulated seconds after which a seed fails; by default 3600 |
 /// | `MADSIM_TEST_CHECK_DETERMINISM` | runs each seed twice, and compares the output and the final time |
 /// | `MADSIM_TEST_CONFIG` | madsim's configuration file |
+/// | `GATEHOUSE_MADSIM_STALL_LIMIT` | the real seconds after which a task that never yields fails its seed; by default 30 |
 /// | `RUST_LOG` | prints a log, such as `debug`. It omits h2 and hyper unless it names them |
 ///
 /// # Panics
@@ -71,7 +78,6 @@ pub fn simulate(seeds: u64, test: impl AsyncFnOnce() + Send + 'static) {
     let thread = thread::current();
     let name = thread.name().filter(|name| *name != "main");
     let name = name.expect("call `simulate` on the thread of a #[test] function");
-    let number = |variable| env::var(variable).ok()?.parse::<u64>().ok();
     let first = number(SEED);
     let count = number("MADSIM_TEST_NUM").unwrap_or(first.map_or(seeds, |_| 1));
     assert!(count > 0, "a test needs at least one seed");
@@ -95,6 +101,11 @@ pub fn simulate(seeds: u64, test: impl AsyncFnOnce() + Send + 'static) {
         panic!("{output}\nseed {seed} failed. To repeat it:\n{command}");
     }
     print!("{}", String::from_iter(runs.into_values().flatten()));
+}
+
+fn number(variable: &str) -> Option<u64> {
+    let number = env::var(variable).ok()?.parse();
+    Some(number.unwrap_or_else(|error| panic!("invalid {variable}: {error}")))
 }
 
 /// The output of a seed, as an error if the seed has failed.
@@ -161,7 +172,9 @@ fn run_process(name: &str, call: &str, seed: u64) -> io::Result<RunResult> {
 
 /// Runs one seed, and ends the process.
 fn run_here(settings: Builder, test: impl AsyncFnOnce() + Send + 'static) -> ! {
+    static TIME: OnceLock<TimeHandle> = OnceLock::new();
     syscall_shim::install();
+    let stall_limit = number(STALL_LIMIT).unwrap_or(STALL_SECONDS);
     // The subscriber's hash tables would affect the run if its thread created them.
     let log = env::var("RUST_LOG").ok().map(|directives| log(&directives));
     let simulation = thread::spawn(move || {
@@ -169,7 +182,7 @@ fn run_here(settings: Builder, test: impl AsyncFnOnce() + Send + 'static) -> ! {
         let mut runtime = Runtime::with_seed_and_config(settings.seed, settings.config);
         runtime.set_time_limit(settings.time_limit.unwrap_or(TIME_LIMIT));
         runtime.set_allow_system_thread(settings.allow_system_thread);
-        let time = runtime.block_on(async { madsim::time::TimeHandle::current() });
+        let time = TIME.get_or_init(|| runtime.block_on(async { TimeHandle::current() }));
         let node = runtime.create_node().name("test").ip(TEST_ADDRESS.into());
         let task = node
             .build()
@@ -181,13 +194,35 @@ fn run_here(settings: Builder, test: impl AsyncFnOnce() + Send + 'static) -> ! {
             eprintln!("seed {seed} passed at {seconds:.9} s");
             std::process::exit(PASSED);
         }
-        let report = timeline::take_report();
-        eprintln!(
-            "\nThe last faults and changes of access, and (indented) calls:\n{report}{seconds:9.3} s  the test fails"
-        );
-        std::process::exit(1)
+        fail(time.elapsed())
     });
-    let _: thread::Result<()> = simulation.join();
+    // The time limit cannot end a task that never yields, because simulated time then stands still.
+    let now = || TIME.get().map_or(Duration::ZERO, TimeHandle::elapsed);
+    let mut stalled = Duration::ZERO;
+    while !simulation.is_finished() {
+        let before = now();
+        thread::sleep(STALL_CHECK_INTERVAL);
+        stalled = if now() == before {
+            stalled + STALL_CHECK_INTERVAL
+        } else {
+            Duration::ZERO
+        };
+        if stalled > Duration::from_secs(stall_limit) {
+            eprintln!(
+                "a task has not yielded for {stall_limit} real seconds ({STALL_LIMIT}): look for a blocking call, or a loop whose awaits are always ready"
+            );
+            break;
+        }
+    }
+    fail(now())
+}
+
+/// Prints the report, and ends the process.
+fn fail(now: Duration) -> ! {
+    let (report, seconds) = (timeline::report(), now.as_secs_f64());
+    eprintln!(
+        "\nThe last faults and changes of access, and (indented) calls:\n{report}{seconds:9.3} s  the test fails"
+    );
     std::process::exit(1)
 }
 

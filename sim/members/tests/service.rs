@@ -3,9 +3,12 @@
 extern crate simulated_tokio as tokio;
 
 use gatehouse_madsim::pb::etcdserverpb as pb;
-use gatehouse_madsim::{Access, Cluster, MachineRunState, Members, simulate};
+use gatehouse_madsim::{Access, Cluster, DiskOperation, MachineRunState, Members, simulate};
 use madsim::runtime::Handle;
-use pb::{auth_client::AuthClient, kv_client::KvClient, watch_client::WatchClient};
+use pb::{
+    auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
+    watch_client::WatchClient,
+};
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
 use std::process::Command;
@@ -153,6 +156,58 @@ fn failure_names_the_lowest_failing_seed_and_its_command() {
 }
 
 #[test]
+fn printed_command_keeps_the_build_settings_and_runs_an_ignored_test() {
+    if std::env::var_os("CARGO_PROFILE_SIM_LTO").is_some() {
+        simulate(1, async || panic!());
+    }
+    let name = "printed_command_keeps_the_build_settings_and_runs_an_ignored_test";
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args([name, "--include-ignored"])
+        .env("CARGO_BUILD_RUSTFLAGS", "--cfg madsim")
+        .env("CARGO_PROFILE_SIM_LTO", "off")
+        .env("CARGO_REGISTRY_TOKEN", "registry-secret")
+        .output();
+    let output = String::from_utf8(output.unwrap().stdout).unwrap();
+    for part in [
+        " CARGO_BUILD_RUSTFLAGS='--cfg madsim' ",
+        " CARGO_PROFILE_SIM_LTO=off ",
+        &format!(" --include-ignored --exact {name}\n"),
+    ] {
+        assert!(output.contains(part), "{output}");
+    }
+    assert!(!output.contains("registry-secret"), "{output}");
+}
+
+#[test]
+fn determinism_check_fails_a_test_whose_runs_differ() {
+    let variable = "MADSIM_TEST_CHECK_DETERMINISM";
+    if std::env::var_os(variable).is_some() {
+        return simulate(1, async || eprintln!("{}", std::process::id()));
+    }
+    let name = "determinism_check_fails_a_test_whose_runs_differ";
+    let output = output_of(name, &[(variable, "1")]);
+    assert!(output.contains("a second run differs"), "{output}");
+}
+
+#[test]
+fn task_that_never_yields_fails_its_seed_with_a_report() {
+    let variable = "GATEHOUSE_MADSIM_STALL_LIMIT";
+    if std::env::var_os(variable).is_some() {
+        return simulate(1, async || {
+            start(1, &[]).await.kill(1);
+            loop {
+                std::future::ready(()).await;
+            }
+        });
+    }
+    let name = "task_that_never_yields_fails_its_seed_with_a_report";
+    let output = output_of(name, &[(variable, "2")]);
+    for part in ["has not yielded", "kill member 1", "seed 1 failed"] {
+        assert!(output.contains(part), "{output}");
+    }
+}
+
+#[test]
 #[should_panic(expected = "time limit exceeded")]
 fn test_that_waits_for_ever_fails() {
     simulate(1, async || {
@@ -211,6 +266,36 @@ fn report_lists_faults_changes_and_failed_calls_in_order_and_no_secret() {
             .split_once(line)
             .unwrap_or_else(|| panic!("no {line} in {message}"))
             .1;
+    }
+}
+
+#[test]
+fn report_has_a_call_that_found_no_member_and_a_fault_before_many_expiries() {
+    let message = failure(|| {
+        simulate(1, async || {
+            let etcd = start(1, &[]).await;
+            let token = log_in(&etcd, "app-secret").await.unwrap();
+            let mut leases = LeaseClient::new(etcd.channel());
+            for id in 1..=40 {
+                let grant = with_token(pb::LeaseGrantRequest { ttl: 5, id }, &token);
+                leases.lease_grant(grant).await.unwrap();
+            }
+            etcd.pause(1);
+            let _ = timeout(SECOND / 2, put(&etcd, &token, "/app/a")).await;
+            etcd.inject_faults(Duration::ZERO).await;
+            etcd.expire_tokens().await;
+            sleep(90 * SECOND).await;
+            panic!();
+        });
+    });
+    for line in [
+        "pause member 1",
+        "Put (not sent yet) timed out or was dropped",
+        "heal all faults",
+        "expire simple tokens: 1",
+        "expire lease 28",
+    ] {
+        assert!(message.contains(line), "no {line} in {message}");
     }
 }
 
@@ -275,6 +360,18 @@ fn user_has_the_access_of_its_roles_and_changes_outlast_a_frozen_leader() {
         log_in(&etcd, "new-secret").await.unwrap();
         let old = log_in(&etcd, "app-secret").await.unwrap_err();
         assert_eq!(old.code(), Code::InvalidArgument);
+    });
+}
+
+#[test]
+fn access_to_the_same_prefix_adds_up() {
+    simulate(1, async || {
+        let cluster = cluster(1).role("writer", Access::Write, "/shared/");
+        let etcd = cluster.start(&Handle::current()).await;
+        let token = log_in(&etcd, "app-secret").await.unwrap();
+        assert_eq!(put(&etcd, &token, "/shared/a").await, Code::Ok);
+        let mut watch = watch(&etcd, &token, "/shared/a").await;
+        assert!(!next(&mut watch).await.canceled);
     });
 }
 
@@ -380,6 +477,22 @@ fn flags_that_cannot_take_effect_panic() {
         let message = failure(|| drop(Cluster::new(1).flags([flag])));
         assert!(message.contains(expected), "{flag}: {message}");
     }
+}
+
+#[test]
+fn injecting_faults_restarts_a_member_that_a_disk_error_has_stopped() {
+    simulate(1, async || {
+        let etcd = start(1, &[]).await;
+        let disk = etcd.machine_of(1).disk();
+        disk.set_failing(DiskOperation::Sync, Some(1));
+        let stopped = log_in(&etcd, "app-secret").await.unwrap_err();
+        assert_eq!(stopped.code(), Code::Unavailable);
+        sleep(SECOND).await;
+        timeout(60 * SECOND, etcd.inject_faults(Duration::ZERO))
+            .await
+            .unwrap();
+        log_in(&etcd, "app-secret").await.unwrap();
+    });
 }
 
 #[test]
