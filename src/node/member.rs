@@ -150,47 +150,24 @@ impl RunningMember {
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
-        let (storage, loaded, commits) = prepare_store(
-            &mut config,
-            options,
-            tls,
-            (&disk, &clock),
-            observer.as_ref(),
-            &audit,
-        )
-        .await?;
+        let machine = (&disk, &clock);
+        let (storage, loaded, commits) =
+            prepare_store(&mut config, options, tls, machine, &*observer, &audit).await?;
         let own = options.version_config.version;
-        let cluster = loaded.image.meta.cluster_version();
-        if own < cluster {
-            return Err(MemberError::Outdated { own, cluster });
-        }
         let (id, applied) = (config.member_id, loaded.image.meta.applied_index);
         observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
         let raft = start_raft(&config, &storage, &loaded, boot_nonce)?;
-        let log = LogAtStart::read(
-            &storage,
-            (applied, raft.raft.raft_log.committed),
-            loaded.last_index,
-        )?;
+        let committed = raft.raft.raft_log.committed;
+        let log = LogAtStart::read(&storage, (applied, committed), loaded.last_index)?;
         let (events, queue) = mpsc::channel(EVENTS_WAITING_MAX);
-        let state = restore(&storage, loaded.image, loaded.created)?;
-        if state.is_removed(config.member_id) {
-            return Err(MemberError::Removed);
-        }
+        let state = restore(&storage, id, loaded.image, loaded.created)?;
         let first = first_view(&state, raft.raft.term, &storage)?;
         let (view, views) = watched(Arc::clone(&first));
         let (defragments, swept_revision) = (watched(false).0, watched(0).0);
         let progress = (defragments.watched(), swept_revision.watched());
-        let common = SharedNodeState::new(
-            &config,
-            own,
-            (first, log.published.keys().copied()),
-            boot_nonce,
-            &clock,
-            progress,
-            tls,
-        );
+        let first = (first, log.published.keys().copied());
+        let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, progress, tls);
         let mut peers = PeerTransport::new(&config, tls.cloned(), events.clone(), &clock, &common);
         peers.connect_at_start(&config, &state);
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
@@ -300,9 +277,10 @@ fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<ReadVie
 }
 
 /// Builds the member's in-memory state from `image`, which holds the records that were loaded from the store. Data that
-/// is not stored but derived from those records is rebuilt as well.
+/// is not stored but derived from those records is rebuilt as well. Fails if the member has been removed.
 fn restore(
     storage: &Storage,
+    member_id: u64,
     mut image: PersistedStateRecords,
     created: bool,
 ) -> Result<State, MemberError> {
@@ -316,6 +294,9 @@ fn restore(
         blocking(|| transaction.commit())?;
     }
     let mut state = State::restore(image);
+    if state.is_removed(member_id) {
+        return Err(MemberError::Removed);
+    }
     // The image used more memory than the state does.
     release_memory();
     for role in MaintenanceRole::ALL {
@@ -371,6 +352,10 @@ async fn prepare_store(
     });
     let loaded = recovery::apply_flag(forced, (&storage, &commits, disk), loaded).await?;
     check_synced("the recovered store", disk, observer);
+    let (own, cluster) = (version_config.version, loaded.image.meta.cluster_version());
+    if own < cluster {
+        return Err(MemberError::Outdated { own, cluster });
+    }
     (config.cluster_id, config.member_id) = (loaded.cluster_id, loaded.member_id);
     Ok((storage, loaded, commits))
 }

@@ -64,6 +64,10 @@ impl PermissionCache {
                 |it: &UserPermissions| it.read.interval_count() + it.write.interval_count();
             USER_BYTES + self.of(name).map_or(0, intervals) * INTERVAL_BYTES
         };
+        #[expect(
+            clippy::wildcard_enum_match_arm,
+            reason = "the estimate decides no entry"
+        )]
         match op {
             Op::UserDelete(user)
             | Op::UserChangePassword(user, ..)

@@ -28,7 +28,7 @@ pub(in crate::rules) fn is_applied_by(
     let last = index.min(upgrade_index(evidence));
     let compacts = |entry: &AgreedLogEntry<'_>| match entry.call {
         Some(call) => *evidence.run.call(call).op == Op::Compact { revision },
-        None => i64::from(entry.applied.compacted) == revision,
+        None => entry.applied.compacted == revision,
     };
     (evidence.log.entries())
         .take_while(|entry| entry.applied.index <= last)
