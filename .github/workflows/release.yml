@@ -6,8 +6,7 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
-  packages: write
+  contents: read
 
 jobs:
   test:
@@ -47,6 +46,9 @@ jobs:
 
   image:
     needs: packages
+    permissions:
+      contents: read
+      packages: write
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -65,6 +67,9 @@ jobs:
 
   publish:
     needs: image
+    permissions:
+      contents: write
+      packages: write
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:

@@ -379,19 +379,9 @@ fn parse_minutes(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
 
-/// Parses a virtual time since the start of a run, such as `2.5s` or `2500ms`. A number without a unit is in seconds,
-/// the unit in which the checker's verdicts print times.
-fn parse_virtual_time(text: &str) -> Result<Duration, String> {
-    let units = [("us", 1.0), ("ms", 1e3), ("s", 1e6), ("", 1e6)];
-    let micros = units.iter().find_map(|(unit, micros)| {
-        Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * micros)
-    });
+fn parse_virtual_time(text: &str) -> Result<Duration, humantime::DurationError> {
     // Histories truncate times to microseconds, so the time includes the whole of its last microsecond.
-    let time =
-        micros.and_then(|micros| Duration::try_from_secs_f64((micros.round() + 0.999) / 1e6).ok());
-    time.ok_or_else(|| {
-        "expected a time since the start of the run, such as 2.5s or 2500ms".to_owned()
-    })
+    Ok(humantime::parse_duration(text)?.saturating_add(Duration::from_nanos(999)))
 }
 
 #[cfg(test)]

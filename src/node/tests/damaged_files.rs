@@ -14,6 +14,7 @@ use crate::state::{
 use crate::storage::{CommitDurability, StorageError};
 use crate::wire::entry;
 use bytes::Bytes;
+use fastrand::Rng;
 use raft::eraftpb::{Entry, HardState};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -35,26 +36,8 @@ const BLOBS: &str = "member.blobs";
 const SECTOR: usize = 512;
 const PAGE: usize = 4096;
 
-/// SplitMix64 random number generator. A copy of the one in `platform/seeded_rng.rs`, which exists only in simulation
-/// builds.
-struct SplitMix64Rng(u64);
-
-impl SplitMix64Rng {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        usize::try_from(self.next() % limit.max(1) as u64).unwrap()
-    }
-
-    fn bytes(&mut self, count: usize) -> Vec<u8> {
-        (0..count).map(|_| self.next().to_le_bytes()[0]).collect()
-    }
+fn noise(rng: &mut Rng, count: usize) -> Vec<u8> {
+    (0..count).map(|_| rng.u8(..)).collect()
 }
 
 /// Contents of the files in a data directory, by file name.
@@ -271,26 +254,26 @@ const DAMAGE_KINDS: [&str; 12] = [
 
 /// Damages one of `files` in a randomly chosen way. Returns two values: the index of the chosen kind of damage in
 /// `DAMAGE_KINDS`, and a description of the damage.
-fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64Rng) -> (usize, String) {
-    let name = match rng.below(10) {
+fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut Rng) -> (usize, String) {
+    let name = match rng.usize(..10) {
         0 => COMMITS,
         1 | 2 => JOURNAL,
         3 | 4 => BLOBS,
         _ => STORE,
     };
-    let kind = rng.below(DAMAGE_KINDS.len());
+    let kind = rng.usize(..DAMAGE_KINDS.len());
     let bytes = files.get_mut(name).unwrap();
     let at = random_offset(bytes, rng);
     let sector = at / SECTOR * SECTOR;
     let page = at / PAGE * PAGE;
     match kind {
-        0 => bytes[at] ^= 1 << rng.below(8),
+        0 => bytes[at] ^= 1 << rng.usize(..8),
         1 => {
-            let end = (at + 1 + rng.below(300)).min(bytes.len());
-            let noise = rng.bytes(end - at);
+            let end = (at + 1 + rng.usize(..300)).min(bytes.len());
+            let noise = noise(rng, end - at);
             bytes[at..end].copy_from_slice(&noise);
         }
-        2 => bytes[at % SECTOR] = rng.bytes(1)[0],
+        2 => bytes[at % SECTOR] = rng.u8(..),
         3 => bytes[sector..sector + SECTOR].fill(0),
         4 => bytes[page..page + PAGE].fill(0),
         5 => swap(bytes, sector, rng, SECTOR),
@@ -299,11 +282,11 @@ fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64Rng) -> 
             let old = older[name].get(page..page + PAGE);
             bytes[page..page + PAGE].copy_from_slice(old.unwrap_or(&[0; PAGE]));
         }
-        8 => bytes.truncate(if rng.below(2) == 0 { at } else { page }),
+        8 => bytes.truncate(if rng.usize(..2) == 0 { at } else { page }),
         9 => {
-            let more = 1 + rng.below(2 * PAGE);
-            let zero = rng.below(2) == 0;
-            let noise = rng.bytes(more);
+            let more = 1 + rng.usize(..2 * PAGE);
+            let zero = rng.usize(..2) == 0;
+            let noise = noise(rng, more);
             bytes.extend(noise.into_iter().map(|byte| if zero { 0 } else { byte }));
         }
         10 => bytes.clone_from(&older[name]),
@@ -315,18 +298,18 @@ fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64Rng) -> 
 }
 
 /// Returns a random offset in the file, preferring pages that are not all zeros.
-fn random_offset(bytes: &[u8], rng: &mut SplitMix64Rng) -> usize {
+fn random_offset(bytes: &[u8], rng: &mut Rng) -> usize {
     for _ in 0..20 {
-        let at = rng.below(bytes.len());
+        let at = rng.usize(..bytes.len().max(1));
         let page = at / PAGE * PAGE;
         if bytes[page..page + PAGE].iter().any(|byte| *byte != 0) {
             return at;
         }
     }
-    rng.below(bytes.len())
+    rng.usize(..bytes.len().max(1))
 }
 
-fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64Rng, size: usize) {
+fn swap(bytes: &mut [u8], one: usize, rng: &mut Rng, size: usize) {
     let other = random_offset(bytes, rng) / size * size;
     for at in 0..size {
         bytes.swap(one + at, other + at);
@@ -354,10 +337,10 @@ fn fuzz(
         assert_eq!(content.state.image().tokens.len(), 5);
         (files, content)
     });
-    let mut rng = SplitMix64Rng(SEED);
+    let mut rng = Rng::with_seed(SEED);
     let mut tallies: [DamagedFileOutcomeCounts; DAMAGE_KINDS.len()] = Default::default();
     for number in 0..mutations {
-        let (intact, expected) = &baselines[rng.below(2)];
+        let (intact, expected) = &baselines[rng.usize(..2)];
         let mut files = (*intact).clone();
         let (kind, description) = damage(&mut files, &states.older, &mut rng);
         let description = format!("mutation {number} of seed {SEED}: {description}");

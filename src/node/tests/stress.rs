@@ -3,6 +3,7 @@
 use super::cluster::{HEARTBEAT, NodeTestCluster, TIMEOUT, read, simulate, write};
 use crate::config::TOKEN_TTL;
 use crate::test_size::thorough;
+use fastrand::Rng;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,23 +15,8 @@ const WRITERS: u64 = 4;
 /// catch up after a fault.
 const SNAPSHOT_COUNT: u64 = 10;
 
-/// Random number generator for the stress test. Each task has a generator of its own, so that generating one more
-/// number in one task does not change the numbers that the other tasks get.
-struct SplitMix64Rng(u64);
-
-impl SplitMix64Rng {
-    fn below(&mut self, bound: u64) -> u64 {
-        // SplitMix64.
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
-    }
-
-    fn millis(&mut self, from: u64, to: u64) -> Duration {
-        Duration::from_millis(from + self.below(to - from))
-    }
+fn millis(rng: &mut Rng, from: u64, to: u64) -> Duration {
+    Duration::from_millis(rng.u64(from..to))
 }
 
 #[test]
@@ -74,10 +60,10 @@ async fn run_seed(seed: u64) -> (u64, u64) {
             ))
         })
         .collect();
-    let mut rng = SplitMix64Rng(seed);
+    let mut rng = Rng::with_seed(seed);
     for _ in 0..FAULTS {
         inject_random_fault(&cluster, &mut rng).await;
-        sleep(rng.millis(100, 1_500)).await;
+        sleep(millis(&mut rng, 100, 1_500)).await;
     }
     for writer in writers {
         writer.await.unwrap();
@@ -102,11 +88,11 @@ async fn keep_writing(
     writer: u64,
     until: Instant,
 ) {
-    let mut rng = SplitMix64Rng(seed << 8 | writer);
+    let mut rng = Rng::with_seed(seed << 8 | writer);
     let mut count = 0;
     while Instant::now() < until {
         count += 1;
-        let node = cluster.node(1 + rng.below(3)).await;
+        let node = cluster.node(1 + rng.u64(..3)).await;
         // Each key is written once, so a write with an unknown outcome cannot affect an acknowledged value.
         let key = format!("{writer}/{count}");
         if write(&node, &key, &count.to_string()).await.is_ok() {
@@ -114,35 +100,35 @@ async fn keep_writing(
         } else {
             sleep(HEARTBEAT).await;
         }
-        sleep(rng.millis(0, 50)).await;
+        sleep(millis(&mut rng, 0, 50)).await;
     }
 }
 
-async fn inject_random_fault(cluster: &NodeTestCluster, rng: &mut SplitMix64Rng) {
-    let id = 1 + rng.below(3);
-    match rng.below(4) {
+async fn inject_random_fault(cluster: &NodeTestCluster, rng: &mut Rng) {
+    let id = 1 + rng.u64(..3);
+    match rng.u64(..4) {
         0 => {
             // Cut the power after a few more disk operations, which usually falls inside a commit.
             let disk = &cluster.members[usize::try_from(id).unwrap() - 1].disk;
-            disk.set_fuse(Some(rng.below(20)));
-            sleep(rng.millis(50, 500)).await;
+            disk.set_fuse(Some(rng.u64(..20)));
+            sleep(millis(rng, 50, 500)).await;
             cluster.crash(id);
-            sleep(rng.millis(10, 3_000)).await;
+            sleep(millis(rng, 10, 3_000)).await;
             cluster.restart(id);
         }
         1 => {
             cluster.crash(id);
-            sleep(rng.millis(0, 3_000)).await;
+            sleep(millis(rng, 0, 3_000)).await;
             cluster.restart(id);
         }
         2 => {
             cluster.isolate(id);
-            sleep(rng.millis(100, 4_000)).await;
+            sleep(millis(rng, 100, 4_000)).await;
             cluster.heal(id);
         }
         _ => {
             cluster.pause(id);
-            sleep(rng.millis(100, 3_000)).await;
+            sleep(millis(rng, 100, 3_000)).await;
             cluster.resume(id);
         }
     }

@@ -156,25 +156,14 @@ fn config_file_must_be_valid_utf8_or_utf16() {
         &[b"\xEF\xBB\xBF", text.as_bytes()].concat(),
         &[b"\xFF\xFE", &little[..]].concat(),
         &[b"\xFE\xFF", &big[..]].concat(),
-        &little,
-        &big,
     ] {
         assert_eq!(read_bytes(bytes).as_ref(), Ok(&expected), "{bytes:?}");
     }
     let prefix = "cannot read the configuration file FILE";
     for (bytes, reason) in [
-        (
-            &b"name: m\xFC\n"[..],
-            "the file is not valid UTF-8 or UTF-16",
-        ),
-        (
-            b"\xFF\xFEn",
-            "the file looks like UTF-16 but is not valid UTF-16",
-        ),
-        (
-            b"\xFF\xFE\x00\xD8",
-            "the file looks like UTF-16 but is not valid UTF-16",
-        ),
+        (&b"name: m\xFC\n"[..], "the file is not valid UTF-8"),
+        (b"\xFF\xFEn", "the file is not valid UTF-16LE"),
+        (b"\xFF\xFE\x00\xD8", "the file is not valid UTF-16LE"),
         (
             &vec![b' '; (1 << 20) + 1],
             "the file is larger than 1048576 bytes",

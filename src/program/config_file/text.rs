@@ -27,32 +27,12 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
             "the file is larger than {BYTES_MAX} bytes"
         )));
     }
-    decode(&bytes).map_err(|reason| with_path(reason.to_owned()))
-}
-
-/// Decodes the file's bytes as UTF-8 or UTF-16. The encoding is detected as the YAML specification describes: by a byte
-/// order mark, or by a zero byte in the first character.
-fn decode(bytes: &[u8]) -> Result<String, &'static str> {
-    match bytes {
-        [0xFF, 0xFE, rest @ ..] => utf_16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        [1..=0xFF, 0, ..] => utf_16(bytes, u16::from_le_bytes),
-        [0, 1..=0xFF, ..] => utf_16(bytes, u16::from_be_bytes),
-        [0xEF, 0xBB, 0xBF, rest @ ..] => utf_8(rest),
-        _ => utf_8(bytes),
-    }
-}
-
-fn utf_8(bytes: &[u8]) -> Result<String, &'static str> {
-    let text = String::from_utf8(bytes.to_vec());
-    text.map_err(|_| "the file is not valid UTF-8 or UTF-16")
-}
-
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, &'static str> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    match text {
-        Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("the file looks like UTF-16 but is not valid UTF-16"),
+    // A byte order mark can select UTF-16.
+    match encoding_rs::UTF_8.decode(&bytes) {
+        (text, _, false) => Ok(text.into_owned()),
+        (_, encoding, true) => Err(with_path(format!(
+            "the file is not valid {}",
+            encoding.name()
+        ))),
     }
 }

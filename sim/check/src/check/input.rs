@@ -9,15 +9,6 @@ use std::path::Path;
 /// Number of leading bytes that are read to detect a history's format.
 const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
-/// The formats that must be unpacked first, each with the offset and the bytes of its signature.
-const ARCHIVES: [(&str, usize, &[u8]); 5] = [
-    ("zip", 0, b"PK\x03\x04"),
-    ("xz", 0, b"\xfd7zXZ"),
-    ("zstd", 0, b"\x28\xb5\x2f\xfd"),
-    ("bzip2", 4, b"1AY&SY"),
-    ("tar", 256, b"\0ustar"),
-];
-
 pub(super) struct Input {
     /// The first bytes that `reader` will return.
     pub(super) prefix: Vec<u8>,
@@ -43,13 +34,6 @@ impl Input {
         };
         if input.prefix.starts_with(b"\x1f\x8b") {
             input = Input::new(Gzip(MultiGzDecoder::new(input.reader)))?;
-        }
-        for (name, at, signature) in ARCHIVES {
-            if input.prefix.get(at..at + signature.len()) == Some(signature) {
-                return Err(io::Error::other(format!(
-                    "this is a {name} file; unpack it first"
-                )));
-            }
         }
         Ok(input)
     }

@@ -395,10 +395,10 @@ fn compressed_run_of_jepsen_with_a_clock_in_its_log_is_read() {
         "h: the gzip data is truncated",
     );
     check(
-        &[("h", b"PK\x03\x04")],
+        &[("h", b"PK\x03\x04\x14\0\0\0\x08\0\xa3\x9c")],
         "check h",
         2,
-        "zip file; unpack it first",
+        "not text",
     );
 }
 

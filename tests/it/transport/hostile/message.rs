@@ -4,8 +4,8 @@
 
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// Generator of random, malformed protobuf messages. The field is the state of its SplitMix64 random number generator.
-pub(super) struct MessageFuzzer(u64);
+/// Generator of random, malformed protobuf messages.
+pub(super) struct MessageFuzzer(fastrand::Rng);
 
 /// Strings from which the fuzzer picks field values. They include user names, role names, keys, a password and some
 /// edge cases.
@@ -56,15 +56,11 @@ const TOO_LARGE: usize = 2_200_000;
 
 impl MessageFuzzer {
     pub(super) fn new(seed: u64) -> MessageFuzzer {
-        MessageFuzzer(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+        MessageFuzzer(fastrand::Rng::with_seed(seed))
     }
 
     pub(super) fn number(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.u64(..)
     }
 
     /// Returns a random number in `0..bound`.
