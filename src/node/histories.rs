@@ -45,7 +45,7 @@ struct Known {
     has_met_foreign: bool,
 }
 
-/// What a member knew when it began to open a raft stream. The response can be judged only by that: meanwhile, either member
+/// A member's knowledge when it began to open a raft stream. The response can be judged only by that: meanwhile, either member
 /// may have got its id.
 pub(super) struct Dial {
     peer: u64,

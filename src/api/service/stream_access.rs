@@ -1,4 +1,4 @@
-//! The rule that ends a response in chunks: a RangeStream or a backup. It is the rule of watches, whoever the caller is.
+//! The rule that ends a response in chunks: a RangeStream or a backup. It is the rule of watches, for every caller.
 //!
 //! A stream ends at the first auth change that denies it, even if a later one undoes that. It also ends with its JWT's key
 //! or its provider's token, and if its member skips auth changes by installing a snapshot. A member that is cut

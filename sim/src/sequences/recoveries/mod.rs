@@ -26,7 +26,7 @@ const HEARTBEAT_MS: u64 = 2_000;
 /// Time within which a member answers a read if it serves.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the operator has when the recovery begins.
+/// The disks and backups at the start of the recovery.
 struct Material {
     /// The directories with the old data, and with it after the removal of n3.
     old: [SimDisk; 3],
