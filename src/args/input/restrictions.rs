@@ -2,6 +2,7 @@
 //! leaves the port open or serves an empty store.
 
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
+use crate::args::table::FlagValueType;
 use crate::args::usage::usage_error;
 
 /// The flags that restrict access.
@@ -47,6 +48,9 @@ fn sets(values: &[UserSuppliedFlagValue], name: &str) -> bool {
 }
 
 fn is_on(given: &UserSuppliedFlagValue) -> bool {
-    let off = ["", "0", "f", "false"];
+    let off: &[&str] = match given.flag.value == FlagValueType::Bool {
+        true => &["", "0", "f", "false"],
+        false => &[""],
+    };
     !off.iter().any(|it| given.value.eq_ignore_ascii_case(it))
 }

@@ -174,6 +174,7 @@ fn configuration_file_must_repeat_a_flag_that_requires_certificates() {
         "--client-cert-auth",
         "--peer-crl-file=a",
         "--host-whitelist=a",
+        "--max-staleness=0",
         "--data-dir=a",
         "--force-new-cluster",
     ] {
