@@ -1,4 +1,4 @@
-//! Embeds the scenario files in the crate.
+//! Embeds the scenario files and the entries of planted bugs in the crate.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -31,24 +31,35 @@ fn main() -> io::Result<()> {
         let mut files = Vec::new();
         if is_optimised || !set("GATEHOUSE_CHECKOUT") {
             println!("cargo::rerun-if-changed={}", directory.display());
-            files = plan_files(&directory)?;
+            files = toml_files(&directory)?;
         }
-        let _ = writeln!(lists, "const {name}: &[(&str, &str)] = &[");
-        for file in files {
-            let stem = file.file_stem().unwrap_or_default().display();
-            let file = file.display();
-            let _ = writeln!(lists, "    (r#\"{stem}\"#, include_str!(r#\"{file}\"#)),");
-        }
-        lists.push_str("];\n");
+        lists += &embed(&name, &files);
     }
     let out = env::var_os("OUT_DIR").ok_or_else(|| {
         io::Error::other("OUT_DIR is not set; run the build script through cargo")
     })?;
+    let bugs = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugs");
+    println!("cargo::rerun-if-changed={}", bugs.display());
+    fs::write(
+        Path::new(&out).join("bug_files.rs"),
+        embed("BUG_FILES", &toml_files(&bugs)?),
+    )?;
     fs::write(Path::new(&out).join("built_in.rs"), lists)
 }
 
-/// Returns the plans in `directory` and in its folders for topics, sorted by file name.
-fn plan_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
+/// Returns the definition of a constant with the stem and the text of each of `files`.
+fn embed(name: &str, files: &[PathBuf]) -> String {
+    let mut list = format!("const {name}: &[(&str, &str)] = &[\n");
+    for file in files {
+        let stem = file.file_stem().unwrap_or_default().display();
+        let file = file.display();
+        let _ = writeln!(list, "    (r#\"{stem}\"#, include_str!(r#\"{file}\"#)),");
+    }
+    list + "];\n"
+}
+
+/// Returns the TOML files in `directory` and in its folders for topics, sorted by file name.
+fn toml_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod bugs;
 mod size;
 
 use gatehouse::planted::Bug;
@@ -90,6 +91,9 @@ fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
         ("stolen-token", "credential-change-keeps-tokens/a"),
         ("role-deleted", "role-delete-keeps-cache"),
     ] {
+        if bugs::built(bug).is_none() {
+            continue;
+        }
         for seed in 1..=2 {
             let run = run_scenario(name, seed, Some(bug), false);
             let verdict = verdict_of(&without_member_events(run.history));
@@ -119,7 +123,10 @@ fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
 #[test]
 fn counterexample_for_a_violation_is_minimal() {
     // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
-    let (seeds, expected) = thorough((2..=2, 3), (2..=4, 8));
+    let (seeds, expected) = match cfg!(feature = "all-bugs") {
+        true => (2..=4, 8),
+        false => (2..=2, 1),
+    };
     let minimal: u32 = seeds.map(count_minimal_counterexamples).sum();
     assert!(
         minimal >= expected,
@@ -135,6 +142,9 @@ fn count_minimal_counterexamples(seed: u64) -> u32 {
         ("role-deleted", "role-delete-keeps-cache"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
     ] {
+        if bugs::built(bug).is_none() {
+            continue;
+        }
         let history = client_only_history(name, seed, Some(bug));
         let verdict = verdict_of(&history);
         assert_eq!(verdict.kind, VerdictKind::Violation, "{name} {seed}");

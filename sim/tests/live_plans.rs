@@ -3,6 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod bugs;
+
 use gatehouse::planted::Bug;
 use gatehouse_judge::live::{Report, RuleSet, check};
 use gatehouse_judge::record::{History, HistoryEventKind, Op, SimulatedEtcd};
@@ -107,6 +109,9 @@ fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
         ("token-activation-lag", 19, &["token/valid-rejected"]),
     ];
     for (bug, first_seed, expected) in rows {
+        if bugs::built(bug).is_none() {
+            continue;
+        }
         // The plan of `first_seed` exposes the bug. Further plans keep the test valid when the server's timing changes.
         let mut found = BTreeSet::new();
         for seed in first_seed..first_seed + 200 {
@@ -136,6 +141,9 @@ fn planted_bugs_are_still_detected_after_adapting_scenarios_to_a_real_cluster() 
         ),
         ("values-before", "prev-kv-unguarded/b", &["kv/prev-kv"]),
     ] {
+        if bugs::built(bug).is_none() {
+            continue;
+        }
         let mut plan = Plan::clone(&scenarios::named(name).unwrap().plan);
         adapt_to_cluster(&mut plan, SharedOrDisposableCluster::Disposable);
         let report = run_and_check(plan, 1, Some(bug));

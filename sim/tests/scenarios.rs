@@ -15,8 +15,8 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
-use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
+use gatehouse_sim::plan::{BUG_ENTRIES, BugEntry, ExpectedBug, Plan};
 use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
 use gatehouse_sim::run_name;
 use libtest_mimic::{Arguments, Failed, Trial};
@@ -237,17 +237,16 @@ fn passing_tests(
     })
 }
 
-/// Builds a test for each planted bug that the scenario file lists. It runs the scenario's first seed with the bug
+/// Builds a test for each planted bug of this build that the scenario must show. It runs the scenario's first seed with the bug
 /// enabled. One of the bug's general properties must detect it, in the checker's fast mode and in its full mode, which
 /// only the nightly run uses for more than the scenario's first bug. The stored history must give the finding of its run.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
-    let bugs_of = |shown: &ExpectedBug| {
-        let by = shown.by.clone();
-        Bug::named(&shown.bug)
+    let bugs_of = |ExpectedBug { bug, by }| {
+        Bug::named(&bug)
             .into_iter()
             .map(move |bug| (bug, by.clone()))
     };
-    let bugs = scenario.plan.shows.iter().flat_map(bugs_of);
+    let bugs = scenario.plan.expected_bugs().into_iter().flat_map(bugs_of);
     bugs.enumerate().map(|(number, (bug, by))| {
         let (scenario, brief) = (scenario.clone(), thorough(number > 0, false));
         Trial::test(test_name("finds", &scenario, bug.slug()), move || {
@@ -362,29 +361,30 @@ fn expect_no_password(log: &str, run: &FinishedRun) -> Result<(), Failed> {
     Ok(())
 }
 
-/// Builds a test which checks that every planted bug is covered by a scenario. A scenario covers a bug if it lists the
-/// bug in its `shows` field.
+/// Builds a test which checks that every planted bug has a scenario, and that the entries of bugs name only scenarios,
+/// clients and profiles that exist.
 fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
-    let shown: Vec<Bug> = scenarios
-        .iter()
-        .flat_map(|scenario| &scenario.plan.shows)
-        .flat_map(|shown| Bug::named(&shown.bug))
-        .collect();
+    let plans = Vec::from_iter(scenarios.iter().map(|it| Arc::clone(&it.plan)));
     Trial::test("finds::every_bug_has_a_scenario", move || {
-        let uncovered: Vec<&str> = Bug::ALL
-            .into_iter()
-            .filter(|bug| !shown.contains(bug))
-            .map(Bug::slug)
-            .collect();
-        if uncovered.is_empty() {
-            Ok(())
-        } else {
-            Err(format!(
-                "no scenario covers these planted bugs: {}",
-                uncovered.join(", ")
-            )
-            .into())
+        for bug in Bug::ALL {
+            let is_shown = plans.iter().any(|plan| plan.is_expected_to_show(bug));
+            assert!(is_shown, "no scenario shows {}", bug.slug());
         }
+        for BugEntry {
+            name,
+            scenarios,
+            profile,
+        } in &*BUG_ENTRIES
+        {
+            assert!(FuzzProfile::named(profile).is_some(), "{name}: {profile}");
+            assert!(!scenarios.is_empty(), "no scenario shows {name}");
+            for scenario in scenarios {
+                let mut plan = Plan::clone(&scenarios::named(&scenario.name)?.plan);
+                plan.shows = plan.expected_bugs();
+                plan.check().map_err(|error| format!("{name}: {error}"))?;
+            }
+        }
+        Ok(())
     })
 }
 

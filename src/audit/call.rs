@@ -7,7 +7,6 @@ use super::missing::MissingPermission;
 use super::queue::AuditRecordQueue;
 use super::subject::AuditedRequestResources;
 use crate::config::AuditLevel;
-use crate::planted::{Bug, planted};
 use crate::platform::ClientAddress;
 use crate::state::{ApplyError, Caller, CallerIdentity, Credential, State, UserName, v2};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -290,10 +289,9 @@ impl AuditedCallDetails {
 
     fn record_cancellation(&mut self) {
         let was_finished = std::mem::replace(&mut self.is_finished, true);
-        let is_skipped = planted(Bug::AuditSkipsCancelledCall) && self.position.is_none();
         // When a simulation panics, its tasks are dropped after its clock has become unavailable. A record needs the
         // clock.
-        if !was_finished && !is_skipped && !std::thread::panicking() {
+        if !was_finished && !std::thread::panicking() {
             self.record("unknown", Some("the call was cancelled"), None);
         }
     }

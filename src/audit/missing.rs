@@ -2,7 +2,6 @@
 
 use super::line::AuditLineBuilder;
 use super::subject::{AuditedRequestResources, write_range};
-use crate::planted::{Bug, planted};
 use crate::state::{
     KeyAndRangeEnd, MaintenanceRole, PermissionKind, ROOT, RpcAuthorisationRequirement, State,
     UserName,
@@ -45,8 +44,7 @@ impl MissingPermission {
             return Some(MissingPermission::Role(ROOT));
         }
         let check = |kind: Option<PermissionKind>, range: &KeyAndRangeEnd, lease| {
-            let missing = state.missing_access(user, kind?, range);
-            let kind = missing.or(kind.filter(|_| planted(Bug::AuditNamesWrongPermission)))?;
+            let kind = state.missing_access(user, kind?, range)?;
             let range = range.clone();
             Some(MissingPermission::Keys { kind, range, lease })
         };

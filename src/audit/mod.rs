@@ -129,40 +129,22 @@ impl AuditLog {
 
     /// Adds a `change` record to the audit log if the applied log entry was an auth change. An auth change modifies a
     /// user or a role, or enables or disables auth.
-    ///
-    /// The closure `is_own` returns true if this member proposed the entry. It is needed only for a planted bug, in
-    /// which a member records only the changes that it proposed itself.
-    pub(crate) fn applied(
-        &self,
-        command: &Command,
-        applied: &AppliedEntry,
-        meta: &StateMeta,
-        is_own: impl FnOnce() -> bool,
-    ) {
+    pub(crate) fn applied(&self, command: &Command, applied: &AppliedEntry, meta: &StateMeta) {
         let Some(log) = &self.0 else { return };
         let Some(name) = subject::auth_change_name(&command.op) else {
             return;
         };
-        let is_rejected = matches!(applied.result, Err(_) | Ok(ApplyResponse::V2(Err(_))));
-        if is_rejected && !planted(Bug::AuditRecordsRejectedChange)
-            || planted(Bug::AuditOnlyOwnChanges) && !is_own()
-        {
+        if matches!(applied.result, Err(_) | Ok(ApplyResponse::V2(Err(_)))) {
             return;
         }
         let mut line = log.queue.begin("change");
         let (user, credential) = match &command.op {
-            Op::V2(command) if !planted(Bug::AuditOmitsV2Caller) => {
-                CredentialKind::of_v2(&command.caller)
-            }
+            Op::V2(command) => CredentialKind::of_v2(&command.caller),
             _ => CredentialKind::of(&command.caller),
         };
         call::write_identity(&mut line, user, credential);
         line.text("call", name);
-        let mut targets = AuditedRequestResources::of(&command.op);
-        if planted(Bug::AuditNamesCallerAsTarget) && targets.user.is_some() && user.is_some() {
-            targets.user = user.cloned();
-        }
-        targets.write_to(&mut line);
+        AuditedRequestResources::of(&command.op).write_to(&mut line);
         line.text("decision", "allowed");
         line.position(applied.index, meta.auth_revision);
         log.queue.push_change(line, applied.index, applied.index);
@@ -199,9 +181,6 @@ impl AuditLog {
     /// log entries from `first` to `last` are missing from this audit log, because the member will never apply them.
     pub(crate) fn skipping(&self, first: u64, last: u64) {
         let Some(log) = &self.0 else { return };
-        if planted(Bug::AuditGapUnmarked) {
-            return;
-        }
         let mut line = log.queue.begin("gap");
         line.text("reason", "snapshot");
         line.number("first_index", first);

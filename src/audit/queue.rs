@@ -6,7 +6,6 @@
 //! log entries that the member skipped by installing a raft snapshot.
 
 use super::line::AuditLineBuilder;
-use crate::planted::{Bug, planted};
 use crate::platform::{Clock, rfc3339};
 use crate::tuning;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -126,8 +125,6 @@ impl AuditRecordQueue {
         let state = &mut *self.state();
         if !self.add(state, &line, PENDING_BYTES_MAX + RESERVED_BYTES) {
             state.unreported_changes = extended(state.unreported_changes);
-        } else if planted(Bug::AuditChangesReordered) {
-            state.lines.rotate_right(line.len());
         }
         state.unsynced_changes = extended(state.unsynced_changes);
         state.last_change = state.sequence();

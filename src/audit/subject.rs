@@ -2,7 +2,6 @@
 //! audit log, so this file is responsible for keeping values and password hashes out of the log.
 
 use super::line::AuditLineBuilder;
-use crate::planted::{Bug, planted};
 use crate::state::v2::{
     self, AuthChange, UserOrRoleChange, V2AuthStoreWrite, V2KeyOrSubtree, V2WriteMethod,
 };
@@ -322,13 +321,11 @@ impl AuditedRequestResources {
         if let Some(member) = self.member {
             line.id("target_member", member);
         }
-        if !planted(Bug::AuditOmitsRequestOptions) {
-            for (name, option) in &self.options {
-                match option {
-                    RequestOption::Text(text) => line.bytes(name, text.as_bytes()),
-                    RequestOption::Number(number) => line.number(name, *number),
-                    RequestOption::Flag => line.flag(name),
-                }
+        for (name, option) in &self.options {
+            match option {
+                RequestOption::Text(text) => line.bytes(name, text.as_bytes()),
+                RequestOption::Number(number) => line.number(name, *number),
+                RequestOption::Flag => line.flag(name),
             }
         }
         line.list("peer_urls", &self.peer_urls, |url, line| {

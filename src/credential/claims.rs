@@ -70,7 +70,7 @@ impl JwtClaimRequirements {
             Some(Value::Array(list)) => &list[..],
             one => one.map_or(&[][..], std::slice::from_ref),
         };
-        if !is_accepted(audiences, &self.audiences) && !planted(Bug::ProviderTokenA) {
+        if !is_accepted(audiences, &self.audiences) {
             return Err(
                 "the token's aud claim is missing or does not name the configured audience",
             );
@@ -106,7 +106,6 @@ impl JwtClaimRequirements {
             return Err("the token has expired");
         }
         let tolerance = u64::from(self.revision_optional) * PROVIDER_CLOCK_SKEW_S;
-        let tolerance = tolerance << u8::from(planted(Bug::ProviderTokenF));
         if now.saturating_add(tolerance) < not_before {
             return Err("the token's nbf claim is in the future");
         }
@@ -128,7 +127,7 @@ impl JwtClaimRequirements {
         }
         let user = format!("{}{name}", self.user_prefix.as_deref().unwrap_or_default());
         // Every cluster has the user `root`, and an identity provider may let anyone register under that name.
-        if self.revision_optional && user == "root" && !planted(Bug::ProviderTokenB) {
+        if self.revision_optional && user == "root" {
             return Err("a token from an identity provider cannot name the user root");
         }
         Ok(UserName(user))

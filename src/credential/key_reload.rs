@@ -7,7 +7,6 @@
 use super::claims::JwtClaimRequirements;
 use super::key_set::{JwtKeyFileContents, JwtKeySet, KeyFile};
 use super::public_keys::JwtKeyType;
-use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -146,7 +145,6 @@ impl KeyReloader {
         loaded.is_outdated = parsed.is_err();
         match parsed {
             Ok(mut keys) => {
-                planted_keep_old_keys(&mut keys, &loaded.keys);
                 keys.succeed(&loaded.keys);
                 loaded.keys = Arc::new(keys);
                 loaded.reloads += 1;
@@ -164,9 +162,6 @@ impl KeyReloader {
                 tracing::warn!(%reason, ?trusted, "the keys of an invalid JWT key file are not trusted until it is corrected");
             }
             Err(reason) => {
-                if planted(Bug::KeyRotationD) {
-                    Arc::make_mut(&mut loaded.keys).trusted.clear();
-                }
                 self.current.set(loaded);
                 tracing::warn!(%reason, "cannot reload the JWT keys; correct the file at once, or its keys are no longer trusted");
             }
@@ -191,15 +186,6 @@ fn parse_valid_files(settings: &JwtSettings, mut files: JwtKeyFileContents) -> J
     let signing = parse(settings, &files).ok().filter(|_| may_sign);
     files.private = None;
     (signing.or_else(|| parse(settings, &files).ok())).unwrap_or_default()
-}
-
-fn planted_keep_old_keys(new: &mut JwtKeySet, old: &JwtKeySet) {
-    if planted(Bug::KeyRotationA) {
-        new.trusted.extend(old.trusted.iter().cloned());
-    }
-    if planted(Bug::KeyRotationC) {
-        new.signing.clone_from(&old.signing);
-    }
 }
 
 /// Logs `message` together with the ids or fingerprints of the JWT `keys`. An operator can then check that all members

@@ -9,7 +9,6 @@ use super::jwks::{self, JwksKey};
 use super::jwt_crypto::install_crypto_provider;
 use super::jwt_keys::{JwtError, SigningKey, unused_private_blocks};
 use super::public_keys::{JwtKeyType, method_of_alg, read_pem_keys};
-use crate::planted::{Bug, planted};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use serde_json::{Map, Value};
@@ -166,10 +165,7 @@ impl JwtKeySet {
         self.unused.extend(unused.map(message));
     }
 
-    fn trust(&mut self, mut keys: Vec<JwksKey>, rules: &JwtClaimRequirements) {
-        if planted(Bug::KeyRotationB) {
-            keys.truncate(1);
-        }
+    fn trust(&mut self, keys: Vec<JwksKey>, rules: &JwtClaimRequirements) {
         for listed in keys {
             let rules = rules.clone();
             self.trusted.push(Arc::new(TrustedKey {

@@ -118,15 +118,12 @@ impl PendingLogin<'_> {
             .passwords
             .matches(self.password.clone(), hash, self.deadline);
         let matches = compared.await?;
-        let epoch = if planted(Bug::AuthnChangepwToctouC) {
-            self.node
-                .view()
-                .state
-                .login_record(self.user)
-                .map(|record| record.epoch)
+        let record = if planted(Bug::AuthnChangepwToctouC) {
+            self.node.view().state.login_record(self.user)
         } else {
-            record.map(|record| record.epoch)
+            record
         };
+        let epoch = record.map(|record| record.epoch);
         if let (true, Some(epoch)) = (matches, epoch) {
             return self.issue(epoch).await;
         }
@@ -155,7 +152,7 @@ impl PendingLogin<'_> {
         let request_id = self.node.next_request_id();
         let mut limits = self.node.config().token_limits;
         // Other users must not be able to lock root out. The limit for one user still applies.
-        if self.user.as_str() == ROOT && !planted(Bug::RootLockedOut) {
+        if self.user.as_str() == ROOT {
             limits.total = 0;
         }
         let op = Op::Authenticate(Authenticate {
@@ -214,7 +211,7 @@ impl PendingLogin<'_> {
     /// credentials. Both are read from `view`, a snapshot of the state. Returns `None` if the user does not exist, and
     /// an error if auth is disabled.
     fn look_up_user(&self, view: &ReadView) -> Result<Option<LoginRecord>, LoginError> {
-        if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
+        if !view.state.auth_enabled() {
             return Err(self.reject(view, ApplyError::AuthNotEnabled));
         }
         Ok(view.state.login_record(self.user))

@@ -5,7 +5,6 @@
 
 #[cfg(simulated)]
 use super::bcrypt_cache as algorithm;
-use crate::planted::{Bug, planted};
 use crate::platform::{ConnectionId, OwnerSemaphores, WorkerPool, WorkerPoolError};
 use crate::state::PasswordHash;
 #[cfg(not(simulated))]
@@ -135,9 +134,6 @@ impl PasswordHasher {
         deadline: Instant,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, WorkerPoolError> {
-        if planted(Bug::LoginsShareOneQueue) {
-            return self.shared.workers.run(deadline, job).await;
-        }
         let turns = self.shared.turns.of(self.connection);
         let earliest = self.client_deadline.map_or(deadline, |at| at.min(deadline));
         let result = self

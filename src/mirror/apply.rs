@@ -370,8 +370,7 @@ impl MirrorSession<'_, '_> {
             let may_have_expired = deletion.lease != 0
                 && self.target.writer_of(deletion.written).await? != Writer::OtherClient
                 && (self.state.leases.is_missing(&kv.key)
-                    || (self.deletions.may_precede_grant(deletion)
-                        && !planted(Bug::MirrorForgetsExpiry))
+                    || self.deletions.may_precede_grant(deletion)
                     || self.to.lease(deletion.lease).await?.is_none());
             if !may_have_expired {
                 return Ok(Decision::Conflict);

@@ -9,9 +9,8 @@ use super::pages::RangePager;
 use super::position::{MirrorPosition, revision_fingerprint};
 use super::report::{MirrorPhase, MirrorReport};
 use super::session::{MirrorSession, keys_written_at, range_request, source_header};
-use super::writers::{RevisionWriters, Writer};
+use super::writers::Writer;
 use crate::pb::{etcdserverpb as pb, mvccpb::KeyValue};
-use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use futures_util::future::{try_join, try_join_all};
 use std::cmp::Ordering;
@@ -81,11 +80,6 @@ impl MirrorSession<'_, '_> {
 
     /// Applies the differences between the last copied revision of the source and its current revision.
     async fn compare_with_newest(&mut self) -> Result<(), MirrorError> {
-        if planted(Bug::MirrorRevertsMovedClients) && self.copied != 0 {
-            self.target.read(&[]).await?;
-            self.target.record.writers = RevisionWriters::starting_at(self.target.newest);
-            (self.copied, self.state.compared) = Default::default();
-        }
         let revision = source_header(self.from, self.settings).await?.revision;
         let written = keys_written_at(self.from, self.settings, revision).await?;
         let position = MirrorPosition {
@@ -108,8 +102,7 @@ impl MirrorSession<'_, '_> {
             keys: 0,
         };
         let mut rest = range_request(self.settings, position.revision);
-        let end = self.state.compared.end(position.revision);
-        if let Some(end) = end.filter(|_| !planted(Bug::MirrorNeverReadyG)) {
+        if let Some(end) = self.state.compared.end(position.revision) {
             let part = pb::RangeRequest {
                 range_end: end.clone(),
                 keys_only: true,

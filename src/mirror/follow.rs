@@ -57,7 +57,6 @@ struct Follower<'a> {
     unreported: Option<Measurement>,
     source_scans: ScanSchedule,
     shrinker: WritersShrinker<'a>,
-    planted_confirmed: i64,
 }
 
 impl<'a> MirrorSession<'a, '_> {
@@ -71,7 +70,7 @@ impl<'a> MirrorSession<'a, '_> {
             start_revision: self.copied,
             ..Default::default()
         };
-        let mut follower = Follower {
+        Ok(Follower {
             trusts_progress: self.from.has_ordered_progress().await,
             watch: self.from.watch(create).await?,
             received: BTreeMap::new(),
@@ -86,18 +85,7 @@ impl<'a> MirrorSession<'a, '_> {
             unreported: None,
             source_scans: ScanSchedule::new(),
             shrinker: WritersShrinker::new(),
-            planted_confirmed: 0,
-        };
-        if planted(Bug::MirrorFalseZero) {
-            follower.planted_confirmed = follower
-                .watch
-                .next()
-                .await?
-                .header
-                .unwrap_or_default()
-                .revision;
-        }
-        Ok(follower)
+        })
     }
 
     /// Watches the source and copies each change after `self.copied` to the destination, until an error occurs.
@@ -272,7 +260,7 @@ impl<'a> MirrorSession<'a, '_> {
     /// Returns the number of revisions up to `newest` that have yet to be copied.
     fn lag(&self, follower: &Follower<'_>, newest: i64) -> i64 {
         let copied = self.copied.max(follower.unchanged_until);
-        (newest - copied.max(follower.planted_confirmed)).max(0)
+        (newest - copied).max(0)
     }
 
     fn report_if_caught_up(&mut self, follower: &mut Follower<'_>) {

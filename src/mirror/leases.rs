@@ -15,7 +15,6 @@
 use super::error::MirrorError;
 use super::lease_observation::{LeaseObservation, seconds};
 use super::remote::ClusterClient;
-use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use futures_util::future::{try_join, try_join_all};
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,7 +171,7 @@ impl MirroredLeases {
     pub(super) fn is_put_while_missing(&self, key: &Bytes, revision: i64) -> bool {
         self.missing_since
             .get(key)
-            .is_some_and(|since| revision > *since && !planted(Bug::MirrorNeverReadyB))
+            .is_some_and(|since| revision > *since)
     }
 
     /// Returns the ids of the leases that have missing keys.
@@ -197,8 +196,7 @@ impl MirroredLeases {
             DestinationLease::Unknown | DestinationLease::Lost => true,
             DestinationLease::Revoked => false,
         };
-        let planted_lag = usize::from(planted(Bug::MirrorNeverReadyA)) * self.expiring();
-        self.by_id.iter().filter(is_behind).count() + planted_lag
+        self.by_id.iter().filter(is_behind).count()
     }
 
     /// Returns the number of leases that have ended in the source, and whose keys are left to expire in the destination.
@@ -238,7 +236,7 @@ impl MirroredLeases {
         ids.iter().for_each(|id| self.note_own_renewal(*id));
         let mut granted = self.grant_unless_valid([from, to], ids.clone()).await?;
         ids.retain(|id| !self.is_valid_in_destination(*id));
-        if ids.is_empty() || planted(Bug::MirrorNeverReadyE) {
+        if ids.is_empty() {
             return Ok(granted);
         }
         // These leases exist, but were not renewed while they had no keys. They may expire at any moment.
@@ -265,11 +263,7 @@ impl MirroredLeases {
     ) -> Result<Vec<(i64, i64)>, MirrorError> {
         ids.retain(|id| !self.is_valid_in_destination(*id));
         let mut granted = Vec::new();
-        let at_once = match planted(Bug::MirrorNeverReadyC) {
-            true => 1,
-            false => CONCURRENT_CALLS,
-        };
-        for ids in ids.chunks(at_once) {
+        for ids in ids.chunks(CONCURRENT_CALLS) {
             let now = Instant::now();
             let grant = |id: i64| async move {
                 let seen = from.lease(id).await?;
@@ -307,7 +301,7 @@ impl MirroredLeases {
         id: i64,
     ) -> Result<bool, MirrorError> {
         let is_valid = |lease: &MirroredLease| lease.is_placeholder || lease.is_valid_in_source();
-        if self.by_id.get(&id).is_some_and(is_valid) || planted(Bug::MirrorCopiesLeaseExpiry) {
+        if self.by_id.get(&id).is_some_and(is_valid) {
             return Ok(false);
         }
         Ok(from
@@ -330,9 +324,6 @@ impl MirroredLeases {
         &mut self,
         [from, to]: [&ClusterClient; 2],
     ) -> Result<(), MirrorError> {
-        if planted(Bug::MirrorNeverReadyF) {
-            self.restorable.clear();
-        }
         self.by_id.retain(|_, lease| !lease.keys.is_empty());
         let now = Instant::now();
         let due = self.by_id.iter().filter(|(_, lease)| is_due(lease.due));

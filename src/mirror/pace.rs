@@ -69,8 +69,7 @@ impl Pace {
         }
         let is_too_slow =
             (1..=lag).contains(&self.last_lag) || self.caught_up.elapsed() >= LAG_TIME_MAX;
-        self.skips_values = std::mem::take(&mut self.load).needs_skipping()
-            || is_too_slow && !planted(Bug::MirrorNeverReadyD);
+        self.skips_values = std::mem::take(&mut self.load).needs_skipping() || is_too_slow;
         self.last_lag = lag;
         if lag == 0 && began.elapsed() < MEASUREMENT_AGE_MAX {
             self.late_since = None;

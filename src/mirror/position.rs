@@ -8,7 +8,6 @@ use super::copied_ranges::CopiedRanges;
 use super::settings::POSITION_KEY_PREFIX;
 use super::writers::RevisionWriters;
 use crate::pb::mvccpb;
-use crate::planted::{Bug, planted};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -184,9 +183,7 @@ impl PositionRecord {
                 .unwrap_or(i64::MAX)
                 .min(stored.mod_revision),
             // An unfinished update of an earlier release did not list the leases that it granted.
-            restoring: match position.unfinished
-                && (value["copied"].is_null() || planted(Bug::MirrorForgetsProgressB))
-            {
+            restoring: match position.unfinished && value["copied"].is_null() {
                 true => RestoringLeases::Any,
                 false => RestoringLeases::from_json(&value["restoring"]),
             },

@@ -10,7 +10,6 @@ use super::remote::ClusterClient;
 use super::report::{MirrorPhase, MirrorProgress, MirrorReport};
 use super::settings::MirrorSettings;
 use crate::pb::{etcdserverpb as pb, mvccpb::KeyValue};
-use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
 /// State that a mirror keeps from one attempt to the next.
@@ -61,16 +60,12 @@ impl MirrorSession<'_, '_> {
     /// Returns the source revision up to which the changes of `key` are applied.
     pub(super) fn copied_revision(&self, key: &[u8]) -> i64 {
         let recorded = self.target.record.copied_ranges.revision_of(key);
-        recorded
-            .filter(|_| !planted(Bug::MirrorForgetsProgressA))
-            .unwrap_or(self.copied)
+        recorded.unwrap_or(self.copied)
     }
 
     /// Whether the destination may have lease `id` again, but lacks keys of it that a comparison has yet to find.
     pub(super) fn may_be_granted_again(&self, id: i64) -> bool {
-        !self.state.leases.complete
-            && self.target.record.restoring.contains(id)
-            && !planted(Bug::MirrorForgetsExpiry)
+        !self.state.leases.complete && self.target.record.restoring.contains(id)
     }
 
     pub(super) fn report_phase(&mut self, phase: MirrorPhase) {

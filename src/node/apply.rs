@@ -2,7 +2,6 @@
 //! new ones.
 
 use super::ProposalOutcome;
-use super::apply_planted::{planted_anonymise_foreign_lease_expiry, planted_is_auth_change};
 use super::conf_change::{command_in, conf_change};
 use super::digests::StateHashHistory;
 use super::failure::MemberError;
@@ -13,7 +12,6 @@ use super::watch::AppliedEntryEffects;
 use crate::audit::AuditLog;
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
-use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking, drop_in_background};
 use crate::state::{
     ApplyResponse, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
@@ -39,9 +37,6 @@ pub(super) const SLOW_APPLY: Duration = Duration::from_millis(100);
 pub(super) struct AppliedBatchResults {
     /// Whether the member has applied at least one log entry or has installed a raft snapshot.
     pub(super) applied: bool,
-    /// Whether the state machine rejected every entry in the applied batch. The field exists only for a deliberately
-    /// planted bug that the simulator can switch on.
-    planted_all_rejected: bool,
     /// Whether the applied log entries include the first entry of a new raft term.
     pub(super) term_began: bool,
     /// Whether the applied entries may have deleted so many keys that freeing their effects takes long.
@@ -165,10 +160,8 @@ impl LogEntryApplier {
         };
         let (mut copied_bytes, bytes_max) = (0, tuning::apply_batch_bytes());
         let started = self.clock.mono();
-        let stored_index = self.state.meta().applied_index;
         let mut results = AppliedBatchResults {
             applied: true,
-            planted_all_rejected: true,
             ..AppliedBatchResults::default()
         };
         let mut hard_state = log.hard_state().clone();
@@ -200,16 +193,9 @@ impl LogEntryApplier {
             }
         }
         let committed = &committed[..results.effects.len()];
-        let mut meta = self.state.meta();
-        if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(planted_is_auth_change) {
-            meta.applied_index = stored_index;
-        }
-        let is_stored = !(planted(Bug::DeniedEntrySkipsIndex) && results.planted_all_rejected);
+        let meta = self.state.meta();
         let applied = self.clock.mono();
-        if blocking(|| {
-            self.storage
-                .buffer_applied_state(is_stored.then_some(meta), &hard_state)
-        })? {
+        if blocking(|| self.storage.buffer_applied_state(meta, &hard_state))? {
             self.metrics.store_commits.observe(self.since(applied));
         }
         if self.since(started) > SLOW_APPLY {
@@ -288,7 +274,7 @@ impl LogEntryApplier {
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
         let hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
-        if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
+        if must_sync || !entries.is_empty() {
             if self.audit.is_on() && self.storage.is_sync_due() {
                 self.audit.sync_changes().await;
             }
@@ -371,12 +357,6 @@ impl LogEntryApplier {
     /// # Errors
     /// Every error is fatal: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
-        if planted(Bug::DefragmentStoresIndexOnly) {
-            self.audit.sync_changes().await;
-            return self
-                .wait_until_durable(self.storage.planted_sync_without_writes()?)
-                .await;
-        }
         self.commit_and_sync(|_| Ok(())).await
     }
 
@@ -413,10 +393,6 @@ impl LogEntryApplier {
 
     /// Waits until the store's write with the sequence number `number` is durable on disk.
     async fn wait_until_durable(&self, number: u64) -> Result<(), MemberError> {
-        if planted(Bug::CommitSkipsSync) {
-            self.check_durable(number);
-            return Ok(());
-        }
         self.disk.barrier().await.map_err(MemberError::Disk)?;
         self.check_durable(number);
         self.commits.record(number).map_err(MemberError::Disk)
@@ -424,14 +400,7 @@ impl LogEntryApplier {
 
     /// Replaces the in-memory state with `image`, the contents of the raft snapshot that has just been installed.
     fn restore(&mut self, image: PersistedStateRecords, observer: &dyn Observer) {
-        let installed = State::restore(image);
-        let before = std::mem::replace(&mut self.state, installed);
-        if planted(Bug::PermCacheStaleAfterSnapshotA) {
-            self.state.planted_keep_stale_permissions(&before);
-        }
-        if planted(Bug::PermCacheStaleAfterSnapshotB) {
-            self.state.planted_clear_permissions();
-        }
+        self.state = State::restore(image);
         let meta = self.state.meta();
         self.digests.installed(&meta);
         tracing::info!(index = meta.applied_index, "installed a snapshot");
@@ -474,7 +443,7 @@ impl LogEntryApplier {
     fn apply_one(
         &mut self,
         entry: &Entry,
-        mut command: Option<Command>,
+        command: Option<Command>,
         hard_state: &HardState,
         results: &mut AppliedBatchResults,
         proposals: &mut ProposalTracker,
@@ -485,9 +454,6 @@ impl LogEntryApplier {
             proposals.term_began(term);
             results.term_began = true;
         }
-        if planted(Bug::InternalOpIdentityMixed) {
-            planted_anonymise_foreign_lease_expiry(command.as_mut(), proposals);
-        }
         let (observed, response) = (command.clone(), proposals.response_to(command.as_ref()));
         let values = self.storage.reader()?;
         let mut applied = self
@@ -495,11 +461,10 @@ impl LogEntryApplier {
             .apply_for(response, index, term, command, &values)?;
         let (meta, is_denied) = (self.state.meta(), applied.is_denied());
         self.digests.applied(&meta);
-        results.planted_all_rejected &= applied.result.is_err();
         if let Some(command) = &observed {
             let is_own = || proposals.is_waiting(command.request_id);
             self.metrics.entries.applied(&command.op, &applied, is_own);
-            self.audit.applied(command, &applied, &meta, is_own);
+            self.audit.applied(command, &applied, &meta);
         }
         if cfg!(simulated)
             && let Ok(ApplyResponse::Txn(done)) = &applied.result
@@ -521,7 +486,7 @@ impl LogEntryApplier {
             .as_ref()
             .and_then(|command| conf_change(&command.op));
         results.includes_membership_change |= change.is_some();
-        if applied.result.is_ok() || planted(Bug::RefusedChangeReachesRaft) {
+        if applied.result.is_ok() {
             results.conf_changes.extend(change);
         }
         observer.observe(ObservedEvent::Applied {

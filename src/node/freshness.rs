@@ -2,7 +2,6 @@
 //! that barrier began.
 
 use super::barriers::ReadIndexBatcher;
-use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,10 +22,7 @@ impl LastBarrier {
 
     /// Returns the time to record for a barrier that begins now. The cluster goes on while this machine is suspended.
     pub(super) fn now(&self) -> Duration {
-        match planted(Bug::SuspendNotCounted) {
-            true => self.clock.mono(),
-            false => self.clock.boot_time(),
-        }
+        self.clock.boot_time()
     }
 
     /// Records a barrier whose view has been published.

@@ -14,7 +14,6 @@ use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::hold::{self, HoldPoint};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
-use crate::planted::{Bug, planted};
 use crate::platform::{BackgroundPool, WatchChannelReceiver};
 use crate::preemption;
 use crate::state::{Alarm, AlarmChange, Caller, Command, MemberOp, Op, State, Version};
@@ -235,11 +234,7 @@ impl Node {
         let began = last_barrier.now();
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
-        last_barrier.record(if planted(Bug::MaxStalenessB) {
-            last_barrier.now()
-        } else {
-            began
-        });
+        last_barrier.record(began);
         if is_restore_complete(&view) {
             self.inner.startup.finish();
         }

@@ -13,7 +13,6 @@ use crate::config::Config;
 use crate::metrics::MemberMetrics;
 use crate::pb::gatehousepb::DigestRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::planted::{Bug, planted};
 use crate::platform::{ClientTls, addresses_in};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::pin::pin;
@@ -52,7 +51,7 @@ impl DeadlineCorrector {
     /// the next call asks again. A peer without a connection is not asked, because every call would wait for it as long as
     /// it is down.
     pub(super) async fn correct(&self, id: i64, config: &Config, view: &ReadView, leader: u64) {
-        if self.late_deadline(id).is_none() || planted(Bug::LateLeaseDeadlineReported) {
+        if self.late_deadline(id).is_none() {
             return;
         }
         let mut confirmed = None;

@@ -293,7 +293,7 @@ fn restore(
         transaction.tables().put_state(&image.meta)?;
         blocking(|| transaction.commit())?;
     }
-    let mut state = State::restore(image);
+    let state = State::restore(image);
     if state.is_removed(member_id) {
         return Err(MemberError::Removed);
     }
@@ -303,9 +303,6 @@ fn restore(
         if state.is_inactive(role) {
             tracing::warn!("{}", role.inactive_warning());
         }
-    }
-    if planted(Bug::PermCacheEmptyAfterBoot) {
-        state.planted_clear_permissions();
     }
     Ok(state)
 }
@@ -370,10 +367,7 @@ async fn open_or_create_store(
     disk: &Disk,
     is_unknown: bool,
 ) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
-    let may_create = is_unknown
-        || config.joins
-        || !join::is_recognisable_by_peers(config)
-        || planted(Bug::BlankVotesAtOnce);
+    let may_create = is_unknown || config.joins || !join::is_recognisable_by_peers(config);
     match open(config, version_config, uses_tls, may_create, disk).await {
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,

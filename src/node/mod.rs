@@ -6,7 +6,6 @@
 //! ([`ReadView`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
 
 mod apply;
-mod apply_planted;
 mod auth_change_subscribers;
 mod auth_changes;
 mod barriers;

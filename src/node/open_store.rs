@@ -2,9 +2,8 @@
 
 use super::failure::MemberError;
 use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
-use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, unix_socket_path};
-use crate::state::{MemberRecord, PersistedStateRecords, State, Version};
+use crate::state::{MemberRecord, Version};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage, StoreOpenOrCreateOptions};
 use crate::tuning;
 
@@ -72,10 +71,7 @@ pub(super) async fn open_as(
             tuning::store_cache_bytes(),
         )
     });
-    let (storage, mut loaded) = opened.map_err(open_error)?;
-    if planted(Bug::RevisionFromLiveVersions) {
-        planted_derive_revision_from_live_versions(&mut loaded.image);
-    }
+    let (storage, loaded) = opened.map_err(open_error)?;
     // Opening may have written to the disk, to initialise a new store or to repair an existing one.
     disk.barrier().await.map_err(MemberError::Disk)?;
     let counted =
@@ -83,20 +79,6 @@ pub(super) async fn open_as(
     let commits = counted.map_err(open_error)?;
     disk.mark_initialised().map_err(MemberError::Disk)?;
     Ok((storage, loaded, commits))
-}
-
-/// Implements the planted bug `RevisionFromLiveVersions`, which moves the store's revision backwards at startup. If the
-/// member stopped during a compaction, the function takes the current revision from the newest key version that the
-/// compaction keeps. Any later revisions are lost.
-fn planted_derive_revision_from_live_versions(image: &mut PersistedStateRecords) {
-    let kept = State::restore(image.clone()).image().history;
-    if kept.len() < image.history.len() {
-        let compacted = image.meta.compact_revision;
-        let alive = kept
-            .iter()
-            .rfind(|(at, version)| !version.tombstone || at.main > compacted);
-        image.meta.kv_revision = alive.map_or(1, |(at, _)| at.main);
-    }
 }
 
 /// Returns the records of the members that form a new cluster, sorted by member id. All members must compute identical

@@ -5,7 +5,6 @@ use super::conf_change::command_in;
 use super::failure::MemberError;
 use crate::audit::AuditLog;
 use crate::observer::{ObservedEvent, Observer};
-use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, random_u64};
 use crate::state::{MemberRecord, ResponseUse, State, Version, revision_floor};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage};
@@ -89,14 +88,7 @@ async fn force_new_cluster(
     let mut state = blocking(|| State::restore(std::mem::take(&mut former.image)));
     // Apply the whole log. The commit index on disk may be out of date, so an entry beyond it may have been committed
     // and acknowledged to a client before a crash.
-    let last_index = match planted(Bug::RecoveryDropsLogTail) {
-        true => former.hard_state.commit,
-        false => former.last_index,
-    };
-    let audit = match planted(Bug::AuditSkipsForcedRecovery) {
-        true => &AuditLog::default(),
-        false => forced.audit,
-    };
+    let (last_index, audit) = (former.last_index, forced.audit);
     blocking(|| apply_log(storage, &mut state, last_index, observer, audit))?;
     let (own, cluster) = (forced.version, state.version());
     if own < cluster {
@@ -182,7 +174,7 @@ pub(super) fn apply_log(
             )?;
             storage.buffer_writes(&applied.writes);
             if let Some(command) = &command {
-                audit.applied(command, &applied, &state.meta(), || false);
+                audit.applied(command, &applied, &state.meta());
             }
             observer.observe(ObservedEvent::Applied {
                 term,

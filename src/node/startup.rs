@@ -32,14 +32,10 @@ impl StartupCatchUpTracker {
         log_end: u64,
         is_undisputed: WatchChannelReceiver<bool>,
     ) -> StartupCatchUpTracker {
-        let planted_skips_wait = match log_end {
-            0 => planted(Bug::ServesWhileStartingB),
-            _ => planted(Bug::ServesWhileStartingA),
-        };
         StartupCatchUpTracker {
             log_end,
             is_undisputed,
-            has_caught_up: AtomicBool::new(planted_skips_wait),
+            has_caught_up: AtomicBool::new(planted(Bug::ServesWhileStartingA) && log_end > 0),
         }
     }
 
@@ -69,7 +65,6 @@ impl StartupCatchUpTracker {
 /// `state/revision_skip.rs`).
 pub(super) fn is_restore_complete(view: &ReadView) -> bool {
     !(view.state.is_newly_restored() || view.state.skips_revisions())
-        || planted(Bug::RestoreServesEarly)
 }
 
 /// Whether this member's name and client URLs appear in the replicated state.

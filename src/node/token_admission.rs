@@ -3,7 +3,6 @@
 
 use super::handle::timeout_at;
 use super::{Node, NodeError, ReadView};
-use crate::planted::{Bug, planted};
 use crate::state::SimpleTokenId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,13 +38,11 @@ impl Node {
         key: SimpleTokenId,
         deadline: Instant,
     ) -> Result<Arc<ReadView>, NodeError> {
-        let (ages, mut overdue) = (&self.shared().entry_ages, 0);
-        if !planted(Bug::TokenLifetimeB) && !planted(Bug::TokenLifetimeE) {
-            // A token expires within one and a half lifetimes, which leaves half a lifetime for a stale view.
-            self.recent_view(self.config().token_ttl / 2, deadline)
-                .await?;
-            overdue = ages.older_than(ages.overdue_age());
-        }
+        // A token expires within one and a half lifetimes, which leaves half a lifetime for a stale view.
+        self.recent_view(self.config().token_ttl / 2, deadline)
+            .await?;
+        let ages = &self.shared().entry_ages;
+        let overdue = ages.older_than(ages.overdue_age());
         let is_decided = |view: &ReadView| {
             view.state
                 .token(&key)

@@ -1,6 +1,5 @@
 //! Limits that many owners share, such as users or connections, and that no single owner can use up.
 
-use crate::planted::{Bug, planted};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -52,9 +51,7 @@ impl<K: Ord> SharedLimit<K> {
     /// Creates a limit of which an owner may take all but an eighth. The usual rule applies only to that rest.
     pub(crate) fn with_reserve(capacity: usize) -> Arc<SharedLimit<K>> {
         let limit = SharedLimit::new(capacity);
-        if !planted(Bug::LoneUserRejectedD) {
-            lock(&limit.0).reserve = capacity / 8;
-        }
+        lock(&limit.0).reserve = capacity / 8;
         limit
     }
 
@@ -72,8 +69,8 @@ impl<K: Ord> SharedLimit<K> {
         let usage = &mut *lock(&self.0);
         let entry = usage.held.entry(owner.clone());
         let held = match &entry {
-            Entry::Occupied(held) if !planted(Bug::LimitsNotShared) => *held.get(),
-            _ => 0,
+            Entry::Occupied(held) => *held.get(),
+            Entry::Vacant(_) => 0,
         };
         let is_plentiful = usage.free.checked_sub(amount)? >= usage.reserve;
         if !is_plentiful && held + amount > usage.free.saturating_mul(usage.factor) {
@@ -101,7 +98,7 @@ impl<K: Ord> Drop for Share<K> {
         usage.free += self.amount;
         if let Some(held) = usage.held.get_mut(&self.owner) {
             *held -= self.amount;
-            if *held == 0 && !planted(Bug::LeakC) {
+            if *held == 0 {
                 usage.held.remove(&self.owner);
             }
         }

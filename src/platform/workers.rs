@@ -4,7 +4,6 @@
 //! low-priority threads. A simulation runs each job inline, after a virtual delay that
 //! matches the job's real duration. Other events thus have as much time to race with the job as in reality.
 
-use crate::planted::{Bug, planted};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -56,11 +55,9 @@ impl WorkerPool {
     /// Creates a pool that runs up to `workers` jobs at a time. A value of 0 is treated as 1.
     pub fn new(workers: usize) -> WorkerPool {
         let workers = workers.max(1);
-        let waiting = match planted(Bug::LoneUserRejectedB) {
-            true => 64 * workers,
-            false => WAITING_MAX,
-        };
-        let callers = workers.saturating_add(waiting).min(Semaphore::MAX_PERMITS);
+        let callers = workers
+            .saturating_add(WAITING_MAX)
+            .min(Semaphore::MAX_PERMITS);
         WorkerPool {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),

@@ -90,8 +90,7 @@ impl State {
         Ok(applied)
     }
 
-    /// Checks the caller's permission, and executes the command. Real builds contain no planted bugs, so they never skip
-    /// the check.
+    /// Checks the caller's permission, and executes the command.
     fn execute(
         &mut self,
         response: ResponseUse,
@@ -111,8 +110,14 @@ impl State {
         let is_upgrade = matches!(op, Op::ClusterVersion(version) if version >= Version::V0_6);
         self.history.apply(request_id, is_upgrade);
         // Check permissions before the operation's own validation.
-        if !planted_skips_check(&op, &caller) {
+        if !planted_checks_early(&op) {
             self.permit(&caller, &op)?;
+        }
+        if planted(Bug::StaleStampRefused)
+            && writes_keys(&op)
+            && (1..self.auth_revision()).contains(&caller.auth_revision)
+        {
+            return Err(ApplyError::AuthOldRevision.into());
         }
         self.check_alarms(&op)?;
         let auth = &mut self.auth;
@@ -291,13 +296,13 @@ impl State {
     }
 }
 
-/// Whether a planted bug applies `op` without a permission check.
-fn planted_skips_check(op: &Op, caller: &Caller) -> bool {
-    let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
-    (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
-        || (!is_data && planted(Bug::CheckAtApiLayerB))
-        || (caller.identity == CallerIdentity::Anonymous && planted(Bug::StaleMemberCheckB))
-        || (planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_)))
+/// Whether a planted bug checks the permission for `op` before it is proposed, instead of when it is applied.
+pub(crate) fn planted_checks_early(op: &Op) -> bool {
+    (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)) && writes_keys(op)
+}
+
+fn writes_keys(op: &Op) -> bool {
+    matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_))
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ use super::State;
 use super::command::Caller;
 use super::maintenance_role::MaintenanceRole::{self, Backup, Compact, Maintain};
 use super::outcome::ApplyError;
-use crate::planted::{Bug, planted};
 
 /// The authorisation that an RPC requires of its caller while auth is enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -205,9 +204,6 @@ impl State {
     ) -> Result<(), ApplyError> {
         match requirement {
             RpcAuthorisationRequirement::Open => Ok(()),
-            RpcAuthorisationRequirement::Known if planted(Bug::MaintenanceUnguardedC) => {
-                self.check_admin(caller)
-            }
             RpcAuthorisationRequirement::Known
             | RpcAuthorisationRequirement::Keys
             | RpcAuthorisationRequirement::Own => self.check_identity(caller),

@@ -14,7 +14,6 @@ use super::outcome::{
 use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, StateMeta, TokenRecord, UserRecord,
 };
-use crate::planted::{Bug, planted};
 
 const SUCCESS_TAG: u8 = 0;
 const TXN_TAG: u8 = 2;
@@ -115,12 +114,7 @@ impl StateHasher {
         self.signed_array([at.main, at.sub]);
         self.bytes(key);
         self.bytes(value);
-        let lease = if planted(Bug::DigestOmitsLease) {
-            0
-        } else {
-            *lease
-        };
-        self.signed_array([*create_revision, *version, lease]);
+        self.signed_array([*create_revision, *version, *lease]);
         self.flag(*tombstone);
     }
 

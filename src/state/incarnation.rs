@@ -7,8 +7,6 @@
 //! Releases up to 0.6.0 would apply that command without the addition. Until it has been applied, the store therefore has the
 //! cluster version `Version::RESTORED`, with which they refuse to start.
 
-use crate::planted::{Bug, planted};
-
 /// Exceeds any realistic number of auth changes that the backed-up cluster made after the backup.
 pub(super) const RESTORE_STEP: u64 = 1 << 32;
 
@@ -17,10 +15,5 @@ const SPREAD: u64 = 1 << 42;
 
 /// Returns the auth revision at which the first command, which has the random `request_id`, is executed.
 pub(super) fn first_revision(revision: u64, request_id: u64) -> u64 {
-    let random = if planted(Bug::RestoreReusesRevisions) {
-        0
-    } else {
-        request_id % SPREAD
-    };
-    revision.saturating_add(random)
+    revision.saturating_add(request_id % SPREAD)
 }

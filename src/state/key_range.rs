@@ -56,18 +56,6 @@ impl KeyRange {
         }
     }
 
-    /// Implements a planted bug: extends the interval so that it includes its end key, which should be excluded.
-    pub(super) fn planted_include_end(self) -> KeyRange {
-        let end = match self.end {
-            KeyUpperBound::Before(end) => KeyRange::single(&end).end,
-            KeyUpperBound::Open => KeyUpperBound::Open,
-        };
-        KeyRange {
-            start: self.start,
-            end,
-        }
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         !self.end.is_above(&self.start)
     }

@@ -43,7 +43,7 @@ mod version;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use apply::ResponseUse;
+pub(crate) use apply::{ResponseUse, planted_checks_early};
 pub(crate) use auth::{merge_role_rows, role_row};
 pub use auth_requirement::{CALLS, CallerPrivilegeLevel, RpcAuthorisationRequirement};
 pub use command::*;
@@ -130,18 +130,6 @@ impl State {
             members: MemberTable::restore(members),
             v2: V2State::restore(v2),
         }
-    }
-
-    /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the state. Each user who
-    /// also exists in `before` gets the cached permissions that the user had there.
-    pub(crate) fn planted_keep_stale_permissions(&mut self, before: &State) {
-        self.auth.planted_keep_stale_permissions(&before.auth);
-    }
-
-    /// Implements a planted bug: clears the cached key permissions of every user. Users with the role `root` keep full
-    /// access.
-    pub(crate) fn planted_clear_permissions(&mut self) {
-        self.auth.planted_clear_permissions();
     }
 
     /// Starts an incremental scan (a sweep) that removes the key versions made obsolete by the latest compaction.
@@ -277,11 +265,7 @@ impl State {
     /// # Errors
     /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read the range.
     pub fn permit_watch(&self, caller: &Caller, range: &KeyAndRangeEnd) -> Result<(), ApplyError> {
-        let access = self.auth.access(caller)?;
-        if planted(Bug::WatchRangeRewritten) && *range.range_end == *b"\0" {
-            return access.read(&KeyAndRangeEnd::single(&range.key));
-        }
-        access.read(range)
+        self.auth.access(caller)?.read(range)
     }
 
     /// Checks that the caller is still allowed to use an existing watch on `range`.
@@ -334,9 +318,6 @@ impl State {
     ) -> Result<(), ApplyError> {
         let access = self.auth.long_running_access(caller)?;
         access.read(queue)?;
-        if planted(Bug::LockOutlivesPermission) {
-            return Ok(());
-        }
         access.write(&KeyAndRangeEnd::single(key))
     }
 

@@ -75,11 +75,7 @@ impl State {
         }
         let tokens = self.auth.tokens().into_keys();
         writes.extend(tokens.map(|key| StoreWrite::Token(key, None)));
-        let step = match planted(Bug::RecoveryKeepsTokensB) {
-            true => 1,
-            false => revision_step,
-        };
-        let auth_revision = before.auth_revision.saturating_add(step);
+        let auth_revision = before.auth_revision.saturating_add(revision_step);
         let meta = StateMeta {
             auth_revision,
             epoch_floor: auth_revision,

@@ -50,7 +50,6 @@ pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
 pub(crate) use space_usage::StoreSpaceEstimateInputs;
 pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
-use crate::planted::{Bug, planted};
 use crate::state::PersistedStateRecords;
 use crate::tuning;
 use blobs::{BlobFile, BlobFileSyncGuard};
@@ -138,11 +137,8 @@ impl Storage {
             created,
             has_orphaned_journal: created && !journal.is_blank(),
         };
-        let check_counter = || identity.counter.map_or(Ok(()), |it| it.check(recovered));
         // Nothing has been written yet, so the start can be repeated with the right files.
-        if !planted(Bug::RefusedStartWrites) {
-            check_counter()?;
-        }
+        identity.counter.map_or(Ok(()), |it| it.check(recovered))?;
         // The replay would make a large entry the witness, even in the wrong file.
         let mut entries = records.iter().flat_map(|record| &record.entries);
         if position.lacks_witness() && entries.any(|entry| entry.len() >= tuning::blob_bytes()) {
@@ -171,9 +167,6 @@ impl Storage {
             transaction.commit()?;
         } else {
             storage.replay(&records, position.last_synced_blob.is_some())?;
-        }
-        if planted(Bug::RefusedStartWrites) {
-            check_counter()?;
         }
         let (loaded, used) = load::load(&store_file.database, created)?;
         storage.shared.blobs.init_allocator(&used)?;

@@ -2,7 +2,6 @@
 //! such a panic as corruption of its store.
 
 use super::StorageError;
-use crate::planted::{Bug, planted};
 use std::ops::{Deref, DerefMut};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -67,9 +66,6 @@ impl StoreHealth {
     /// Reports a failed read of the store, and wakes the task that stops the member on such failures. If an earlier
     /// failure is still waiting for that task, the new one is discarded.
     pub(super) fn report(&self, failure: StorageError) {
-        if planted(Bug::DamagedValueIgnored) {
-            return;
-        }
         self.failure().get_or_insert(failure);
         self.0.reported.notify_one();
     }

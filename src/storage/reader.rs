@@ -6,7 +6,6 @@ use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
 use super::{StorageError, StoreFile};
-use crate::planted::{Bug, planted};
 use crate::state::{KvRecord, KvRevision, KvValueReadError, KvValueSource};
 use crate::tuning;
 use bytes::Bytes;
@@ -190,9 +189,6 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
             self.rows >= tuning::change_batch_rows() || self.bytes >= tuning::change_batch_bytes();
         if full && at.main > self.current {
             return Ok(false);
-        }
-        if full && planted(Bug::WatchBatchCutsRevision) {
-            return Ok(true);
         }
         let record = record(&self.wanted)?;
         (self.current, self.rows) = (at.main, self.rows + 1);

@@ -3,7 +3,6 @@
 use super::tables::{FIRST_INDEX_KEY, LOG, PREVIOUS_TERM_KEY};
 use super::transaction::{get_or_open, release_entry_blob};
 use super::{StorageError, TransactionTables};
-use crate::planted::{Bug, planted};
 use std::ops::Range;
 
 impl TransactionTables<'_> {
@@ -21,9 +20,7 @@ impl TransactionTables<'_> {
                 let removed = log.remove(index)?;
                 let removed =
                     removed.expect("the raft log has no missing entries in the truncated range");
-                if !planted(Bug::StorageMiscountA) {
-                    release_entry_blob(self.blobs, index, removed.value());
-                }
+                release_entry_blob(self.blobs, index, removed.value());
             }
             Ok(())
         })?;

@@ -39,6 +39,19 @@ pub(crate) enum MutantsCommand {
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Builds a simulator that contains all planted bugs, and runs it, as in `sim run nested-txn --bug nested-txn-unchecked`
+    #[command(disable_help_flag = true)]
+    Sim {
+        /// Arguments for the simulator; without any, its path is printed
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Runs the simulator's tests with all planted bugs; `cargo test` has only those in the source
+    Test {
+        /// Arguments for `cargo test`
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Prints stored results again, with the current list of equivalent mutants
     Report {
         /// Results of an earlier search

@@ -1,5 +1,6 @@
-//! Copies the repository, inserts the switches of all mutants into the copy, and builds a program there.
+//! Copies the repository, inserts all mutants or all planted bugs into the copy, and builds a program there.
 
+use crate::bugs;
 use crate::catalogue::{Mutant, repository_files};
 use crate::error::MutantsError;
 use crate::sites::insert_switches;
@@ -23,6 +24,13 @@ pub(crate) struct BuildRecipe {
 pub(crate) const SIMULATOR: BuildRecipe = BuildRecipe {
     directory: "target/mutants",
     arguments: "--profile mutants --bin gatehouse-sim",
+    target: "gatehouse-sim",
+};
+
+/// The simulator with all planted bugs, and without mechanical mutants.
+const ALL_BUGS: BuildRecipe = BuildRecipe {
+    directory: "target/mutants/bugs",
+    arguments: "-p gatehouse-sim --features=all-bugs --bin gatehouse-sim",
     target: "gatehouse-sim",
 };
 
@@ -67,12 +75,7 @@ pub(crate) fn build(
             .flat_map(|error| mutants_in_error(error, &valid))
             .collect();
         if culprits.is_empty() {
-            let messages: String = errors
-                .iter()
-                .filter_map(|error| error["rendered"].as_str())
-                .collect();
-            let problem = format!("the build in {} failed\n{messages}", copy.display());
-            return Err(MutantsError::program("cargo", problem));
+            return Err(build_failure(&copy, &errors));
         }
         invalid.extend(culprits.iter().map(|mutant| mutant.name.clone()));
         eprintln!(
@@ -82,6 +85,63 @@ pub(crate) fn build(
         let lines: String = invalid.iter().flat_map(|name| [name, "\n"]).collect();
         write_if_changed(&invalid_file, lines.as_bytes())?;
     }
+}
+
+/// Builds the simulator with all planted bugs, and returns its path.
+pub(crate) fn build_with_bugs(root: &Path) -> Result<PathBuf, MutantsError> {
+    let (copy, directory) = copy_with_bugs(root)?;
+    compile(&ALL_BUGS, &copy, &directory)?.map_err(|errors| build_failure(&copy, &errors))
+}
+
+/// Returns the command that runs the simulator's tests with all planted bugs.
+pub(crate) fn tests_with_bugs(root: &Path) -> Result<Command, MutantsError> {
+    let (copy, directory) = copy_with_bugs(root)?;
+    let mut command = cargo(&copy);
+    command
+        .args([
+            "test",
+            "-p",
+            "gatehouse-sim",
+            "--features=all-bugs",
+            "--target-dir",
+        ])
+        .arg(directory);
+    Ok(command)
+}
+
+/// Writes a copy of the repository with all planted bugs. Returns its directory, and the one for its build.
+fn copy_with_bugs(root: &Path) -> Result<(PathBuf, PathBuf), MutantsError> {
+    let mut files = read_repository(root)?;
+    let mut texts = BTreeMap::from_iter(files.iter().filter_map(|(name, file)| match file {
+        RepositoryFile::Regular(contents) if bugs::is_input(name) => {
+            Some((name.clone(), String::from_utf8_lossy(contents).into_owned()))
+        }
+        _ => None,
+    }));
+    bugs::plant_all(&mut texts)?;
+    files.extend(
+        texts
+            .into_iter()
+            .map(|(name, text)| (name, RepositoryFile::Regular(text.into()))),
+    );
+    let directory = root.join(ALL_BUGS.directory);
+    let copy = directory.join("source");
+    write_copy(&files, &copy, &[])?;
+    Ok((copy, directory))
+}
+
+fn build_failure(copy: &Path, errors: &[Value]) -> MutantsError {
+    let messages = String::from_iter(errors.iter().filter_map(|error| error["rendered"].as_str()));
+    MutantsError::program(
+        "cargo",
+        format!("the build in {} failed\n{messages}", copy.display()),
+    )
+}
+
+fn cargo(directory: &Path) -> Command {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command.current_dir(directory);
+    command
 }
 
 enum RepositoryFile {
@@ -176,14 +236,11 @@ fn compile(
     copy: &Path,
     target: &Path,
 ) -> Result<Result<PathBuf, Vec<Value>>, MutantsError> {
-    let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    let output = cargo(copy)
         .args(["build", "--message-format", "json"])
         .args(recipe.arguments.split(' '))
         .arg("--target-dir")
         .arg(target)
-        // The copy of this script is not executable, and only tests need it.
-        .env("RUSTC_WORKSPACE_WRAPPER", "")
-        .current_dir(copy)
         .stderr(Stdio::inherit())
         .output()
         .map_err(|error| MutantsError::program("cargo", error))?;

@@ -38,10 +38,9 @@ const OTHER_PATHS: [&str; 4] = [
 ];
 
 /// Parts of the paths of files that the real server or the simulated one does not contain.
-const EXCLUDED_PATHS: [&str; 6] = [
+const EXCLUDED_PATHS: [&str; 5] = [
     "/tests/",
     "/tests.rs",
-    "/planted_",
     "/bcrypt_cache.rs",
     "/metrics/process.rs",
     "/snapshot/stored_state.rs",

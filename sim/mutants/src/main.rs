@@ -25,6 +25,8 @@
 //! If a mutant survives, find the promise of the manual that it breaks, and add a workload or a check for that promise.
 //! A plan written only for that mutant would not find similar bugs.
 //!
+//! `cargo mutate sim` builds a simulator with the planted bugs of [`bugs`] instead.
+//!
 //! # Equivalent mutants
 //!
 //! A mutant is equivalent if the mutated real server still keeps every promise of the manual, for every input. For
@@ -33,6 +35,7 @@
 //! startup error, or causes an unbounded leak. This holds even if the simulator cannot reach or observe the mutant.
 
 mod args;
+mod bugs;
 mod build;
 mod catalogue;
 mod directory_test;
@@ -76,14 +79,33 @@ fn main() -> ExitCode {
 
 fn execute(args: MutantsArgs, out: &mut impl Write) -> Result<ExitCode, MutantsError> {
     let root = catalogue::repository_root();
-    let mutants = catalogue::load(&root)?;
+    let load = || catalogue::load(&root);
     match args.command {
-        None => return measure(&root, &mutants, &args.search, out),
+        None => return measure(&root, &load()?, &args.search, out),
+        Some(MutantsCommand::Sim { arguments }) => {
+            let simulator = build::build_with_bugs(&root)?;
+            if !arguments.is_empty() {
+                // The simulator prints the commands that repeat a run with this name.
+                let mut command = Command::new(simulator);
+                command
+                    .arg0("cargo mutate sim")
+                    .env_remove("CARGO_MANIFEST_DIR");
+                return Err(MutantsError::program(
+                    "the simulator",
+                    command.args(arguments).exec(),
+                ));
+            }
+            writeln!(out, "{}", simulator.display())?;
+        }
+        Some(MutantsCommand::Test { arguments }) => {
+            let error = build::tests_with_bugs(&root)?.args(arguments).exec();
+            return Err(MutantsError::program("cargo", error));
+        }
         Some(MutantsCommand::List { mut patterns }) => {
             if patterns.is_empty() {
                 patterns.push("src/".to_owned());
             }
-            for mutant in selection::matching(&mutants, &patterns)? {
+            for mutant in selection::matching(&load()?, &patterns)? {
                 writeln!(
                     out,
                     "{}  {} (line {})",
@@ -94,10 +116,10 @@ fn execute(args: MutantsArgs, out: &mut impl Write) -> Result<ExitCode, MutantsE
             }
         }
         Some(MutantsCommand::With { id, arguments }) => {
-            return run_simulator(&root, &mutants, &id, &arguments);
+            return run_simulator(&root, &load()?, &id, &arguments);
         }
         Some(MutantsCommand::Report { file }) => {
-            SearchReport::read(&file)?.print(&equivalents::load(&root, &mutants)?, out)?;
+            SearchReport::read(&file)?.print(&equivalents::load(&root, &load()?)?, out)?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -254,7 +254,6 @@ fn is_simulated(attributes: &[Attribute]) -> bool {
 fn value_without_planted_bugs(condition: &Expr) -> Option<bool> {
     match condition {
         _ if is_planted(condition) => Some(false),
-        Expr::Let(binding) if is_planted(&binding.expr) => Some(false),
         Expr::Paren(inner) => value_without_planted_bugs(&inner.expr),
         Expr::Unary(unary) if matches!(unary.op, UnOp::Not(_)) => {
             value_without_planted_bugs(&unary.expr).map(|value| !value)
@@ -277,24 +276,12 @@ fn value_without_planted_bugs(condition: &Expr) -> Option<bool> {
     }
 }
 
-/// Whether `expression` uses a function, variable or field that exists only for planted bugs, as its name shows.
+/// Whether `expression` calls a function that exists only for planted bugs, as its name shows.
 fn is_planted(expression: &Expr) -> bool {
-    let has_planted_name = |name: &syn::Ident| name.to_string().contains("planted");
-    match expression {
-        Expr::Path(path) => path
-            .path
-            .segments
-            .iter()
-            .any(|each| has_planted_name(&each.ident)),
-        Expr::Field(field) => {
-            matches!(&field.member, syn::Member::Named(name) if has_planted_name(name))
-        }
-        Expr::Call(call) => is_planted(&call.func),
-        Expr::MethodCall(call) => has_planted_name(&call.method) || is_planted(&call.receiver),
-        Expr::Await(inner) => is_planted(&inner.base),
-        Expr::Try(inner) => is_planted(&inner.expr),
-        _ => false,
-    }
+    let Expr::Call(call) = expression else {
+        return false;
+    };
+    matches!(&*call.func, Expr::Path(it) if it.path.get_ident().is_some_and(|name| name.to_string().starts_with("planted")))
 }
 
 fn boolean_pattern(arm: &Arm) -> Option<bool> {
@@ -323,8 +310,6 @@ fn is_log_statement(statement: &Stmt) -> bool {
 
 fn is_call_or_assignment(expression: &Expr) -> bool {
     match expression {
-        _ if is_planted(expression) => false,
-        Expr::Binary(binary) if is_planted(&binary.left) => false,
         // A skipped `drop` keeps a lock guard alive across an `await`, which does not compile.
         Expr::Call(call) => !is_named(&call.func, "drop"),
         Expr::MethodCall(_) | Expr::Assign(_) => true,
@@ -391,7 +376,7 @@ mod tests {
             "fn f() { match a { 1 if planted(B) => { b(); } _ => {} } }",
             "fn f() { match planted(B) { true => { b(); } false => {} } }",
             "fn f() { if a { tracing::warn!(\"a\"); } }",
-            "fn f() { self.planted_queue.drain(); if let Some(a) = self.planted_a() { b(); } }",
+            "fn f() { if planted_check(a) { b(); } }",
             "fn f() { let a: [u8; N + 1] = [0; N + 1]; let b = c < d && planted(B); }",
             "fn planted_f() { a(); } const fn g() { a(); }",
             "#[cfg(test)] mod tests { fn f() { a(); } } #[cfg(not(simulated))] fn g() { a(); }",

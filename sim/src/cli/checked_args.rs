@@ -9,7 +9,7 @@ use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
-use gatehouse_sim::plan::{Plan, no_such_bug};
+use gatehouse_sim::plan::{Plan, select_bugs};
 use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::run::log_lines;
 use std::ffi::OsString;
@@ -70,7 +70,7 @@ impl ValidatedArgs {
         } = given;
         let bugs = match &server.bug {
             None => Vec::new(),
-            Some(slug) => bugs_by_slug(slug).map_err(CommandError::Usage)?,
+            Some(slug) => select_bugs(slug).map_err(CommandError::Usage)?,
         };
         let level = kept.log_level.clone();
         let level = level.or_else(|| std::env::var("RUST_LOG").ok());
@@ -240,16 +240,6 @@ fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> S
     }
 }
 
-/// Returns the planted bugs that the name `slug` selects. The name of a bug with several variants selects all of those
-/// variants. Returns an error message if no bug has that name.
-pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
-    let bugs = Bug::named(slug);
-    if bugs.is_empty() {
-        return Err(no_such_bug(slug));
-    }
-    Ok(bugs)
-}
-
 /// Converts the value of `--log-level` to log filter directives. Returns `None` if logging is off.
 ///
 /// A plain level such as `debug` applies only to this project's crates. Other crates then log only warnings and errors,
@@ -292,13 +282,13 @@ mod tests {
 
     #[test]
     fn planted_bug_name_selects_all_variants_of_the_bug() {
-        assert_eq!(bugs_by_slug("authn-changepw-toctou").unwrap().len(), 3);
+        assert_eq!(select_bugs("authn-changepw-toctou").unwrap().len(), 3);
         assert_eq!(
-            bugs_by_slug("authn-changepw-toctou/b").unwrap(),
+            select_bugs("authn-changepw-toctou/b").unwrap(),
             [Bug::AuthnChangepwToctouB]
         );
         assert!(
-            bugs_by_slug("none")
+            select_bugs("none")
                 .unwrap_err()
                 .starts_with("there is no planted bug \"none\"; did you mean \"")
         );

@@ -112,7 +112,7 @@ fn commands_exit_2_on_invalid_fuzzing_arguments() {
 
 /// Command-line arguments that enable a planted bug and select JSON output. The bug is one that many generated plans
 /// detect.
-const BUG_ARGS: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
+const BUG_ARGS: [&str; 4] = ["--bug", "range-merge-edges/d", "--format", "json"];
 
 #[test]
 fn fuzz_resumes_from_a_truncated_results_file() {
@@ -219,7 +219,7 @@ fn fuzz_saves_its_results_and_exits_0_on_sigint() {
 }
 
 /// A plan that shows the bug of [`BUG_ARGS`], and is quick to shrink. Two of its ten calls are needed.
-const GAP_BETWEEN_RANGES: &str = r#"
+const OPEN_RANGE: &str = r#"
 version = 1
 name = "gap"
 cluster = { members = 1 }
@@ -229,7 +229,7 @@ setup = [
   { do = "grant-role", user = "root", role = "root" },
   { do = "role-add", role = "gap" },
   { do = "grant-permission", role = "gap", grant = { key = "g", range_end = "h", kind = "readwrite" } },
-  { do = "grant-permission", role = "gap", grant = { key = "i", range_end = "j", kind = "readwrite" } },
+  { do = "grant-permission", role = "gap", grant = { key = "i", range_end = "\u0000", kind = "readwrite" } },
   { do = "user-add", user = "bob", password = "bob-1" },
   { do = "grant-role", user = "bob", role = "gap" },
   { do = "auth-enable" },
@@ -240,26 +240,26 @@ name = "bob"
 steps = [
   { do = "login", user = "bob", password = "bob-1" },
   { do = "get", key = "g", repeat = 4 },
-  { do = "get", key = "g", range_end = "j" },
-  { do = "get", key = "i", repeat = 4 },
+  { do = "get", key = "i" },
+  { do = "get", key = "g", repeat = 4 },
 ]
 "#;
 
 #[test]
 fn planted_bug_is_found_by_fuzzing_and_a_plan_that_shows_it_is_minimised() {
     let report = tempfile::tempdir().unwrap();
-    // Seed 28 currently shows the bug.
-    let search = ["bugs", "--random", BUG_ARGS[1], "--seeds", "27..1000"];
+    // Seed 37 currently shows the bug.
+    let search = ["bugs", "--random", BUG_ARGS[1], "--seeds", "36..1000"];
     let found = simulate(report.path(), &[&search[..], &BUG_ARGS[2..]].concat());
     assert_eq!(found.status.code(), Some(0), "{}", stdout(&found));
     let line = &json_lines(&found)[0];
     assert_eq!(line["property"], "P14");
-    assert_eq!(line["seeds_to_find"], line["seed"].as_u64().unwrap() - 26);
-    let seed = line["seed"].to_string();
+    assert_eq!(line["seeds_to_find"], line["seed"].as_u64().unwrap() - 35);
+    let seed = format!("auth:{}", line["seed"]);
     let small = report.path().join("gap.toml");
-    std::fs::write(&small, GAP_BETWEEN_RANGES).unwrap();
+    std::fs::write(&small, OPEN_RANGE).unwrap();
     let small = vec![small.to_str().unwrap()];
-    let plan = thorough(small, vec![&seed, "--profile", "auth"]);
+    let plan = thorough(small, vec![&seed]);
     // The default time limit would make the result depend on the machine's speed.
     let shrink = [&["shrink", "--minutes", "10"], &plan[..], &BUG_ARGS[..]].concat();
     let shrunk = simulate(report.path(), &shrink);

@@ -1,5 +1,6 @@
 //! Tests that the rules about deadlines are in force in generated plans.
 
+use crate::bugs::built;
 use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::fuzz::{self, FuzzProfile};
@@ -97,20 +98,25 @@ fn runs(bug: Option<Bug>, is_wanted: PlanFilter) -> impl Iterator<Item = Finishe
 
 #[test]
 fn generated_plans_without_sequences_find_the_bugs_about_deadlines() {
-    let bugs = &BUGS[..thorough(2, BUGS.len())];
-    let is_missed = |(name, is_wanted): &&(&str, PlanFilter)| {
-        let bug = Bug::named(name)[0];
+    let bugs = BUGS
+        .iter()
+        .filter_map(|(name, is_wanted)| Some((built(name)?, *is_wanted)));
+    let is_missed = |&(bug, is_wanted): &(Bug, PlanFilter)| {
         let shows = |run: FinishedRun| {
             run.found_bug()
                 && bug
                     .properties()
                     .contains(&&*run.verdict.property.unwrap_or_default())
         };
-        let position = runs(Some(bug), *is_wanted).take(100).position(shows);
-        eprintln!("{name}: {position:?}");
+        let position = runs(Some(bug), is_wanted).take(100).position(shows);
+        eprintln!("{}: {position:?}", bug.slug());
         position.is_none()
     };
-    let missed = Vec::from_iter(bugs.iter().filter(is_missed).map(|(name, _)| name));
+    let missed = Vec::from_iter(
+        bugs.take(thorough(2, BUGS.len()))
+            .filter(is_missed)
+            .map(|(bug, _)| bug),
+    );
     assert!(missed.is_empty(), "{missed:?}");
 }
 

@@ -262,9 +262,10 @@ fn seed_that_shows(bug: Bug, known: u64, is_wanted: fn(&Op) -> bool) -> Option<u
     seed
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn generated_plans_find_a_read_that_checks_one_view_and_serves_another() {
-    assert!(seed_that_shows(Bug::ReadLoadsViewTwice, 261, |_| true).is_some());
+    assert!(seed_that_shows(Bug::named("read-loads-view-twice")[0], 261, |_| true).is_some());
 }
 
 #[test]

@@ -4,6 +4,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+#[path = "../bugs/mod.rs"]
+mod bugs;
 mod deadlines;
 mod fault_timing;
 mod generated_plans;
@@ -380,11 +382,9 @@ fn history_records_whether_the_run_completed() {
 
 #[test]
 fn explanation_of_a_violation_mentions_one_of_the_offending_calls() {
-    let scenario = gatehouse_sim::plan::scenarios::named("stolen-token").unwrap();
+    let scenario = gatehouse_sim::plan::scenarios::named("login-vs-change-password").unwrap();
     let options = RunOptions {
-        bug: gatehouse::planted::Bug::named("credential-change-keeps-tokens/a")
-            .first()
-            .copied(),
+        bug: Some(gatehouse::planted::Bug::AuthnChangepwToctouA),
         ..RunOptions::default()
     };
     let found = run(&scenario.plan, 1, &options).verdict;

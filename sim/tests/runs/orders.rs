@@ -1,6 +1,7 @@
 //! Tests of holds, and of the search over the orders of a race. The oracle for the orders filters all permutations.
 
 use super::size::thorough;
+use crate::bugs::built;
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
@@ -234,9 +235,11 @@ fn order_that_a_correct_member_prevents_is_run_too() {
         ["CRskAr", "CRskrA"]
     );
     // This member checks the caller before its barrier.
-    let faulty = search(plan(&call, REVOKE, ""), Some("stale-member-check/c"));
-    assert_eq!(Vec::from_iter(names(&faulty.failed)), ["CRskAr"]);
-    assert_eq!(faulty.separation, [['k', 'A']]);
+    if let Some(bug) = built("stale-member-check/c") {
+        let faulty = search(plan(&call, REVOKE, ""), Some(bug.slug()));
+        assert_eq!(Vec::from_iter(names(&faulty.failed)), ["CRskAr"]);
+        assert_eq!(faulty.separation, [['k', 'A']]);
+    }
 }
 
 #[test]

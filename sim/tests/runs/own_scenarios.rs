@@ -102,7 +102,10 @@ fn shrunk_plan_fails_with_its_bug_and_passes_without_it() {
     for plan in scenarios::all().unwrap().into_iter().map(|it| it.plan) {
         let mut steps = plan.clients.iter().flat_map(|it| &it.steps);
         if steps.any(|it| it.when.expect.is_some()) && plan.calls() < 200 {
-            let bugs = plan.shows.iter().flat_map(|it| Bug::named(&it.bug));
+            let bugs = plan
+                .expected_bugs()
+                .into_iter()
+                .flat_map(|it| Bug::named(&it.bug));
             plans.extend(bugs.map(|bug| (bug.slug(), Arc::clone(&plan))));
         }
     }

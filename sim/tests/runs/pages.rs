@@ -79,13 +79,16 @@ fn report_summary_includes_the_event_that_caused_the_failure() {
         // In the first two cases, the cause occurs while the failing call is in flight.
         (
             "lock-revoked",
-            Bug::LockOutlivesPermission,
+            "lock-outlives-permission",
             "grant-permission app read",
         ),
-        ("new-enemy", Bug::SerializableNoRecheckA, "put s/"),
+        ("new-enemy", "serializable-no-recheck/a", "put s/"),
         // This verdict names no call.
-        ("restless-leaders", Bug::VoteNotStored, "kill n3"),
+        ("restless-leaders", "vote-not-stored", "kill n3"),
     ] {
+        let Some(bug) = crate::bugs::built(bug) else {
+            continue;
+        };
         let (_, run) = page_of(bug, &scenarios::named(scenario).unwrap().plan);
         let story = story(&run.history, &run.verdict);
         assert!(story.iter().any(|line| line.contains(cause)), "{story:#?}");

@@ -1,10 +1,10 @@
 //! Tests that the lines of a race name its cause, for several kinds of failure.
 
+use crate::bugs::built;
 use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_judge::record::HistoryEventKind;
-use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::report::{page, race};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::LazyLock;
@@ -12,13 +12,7 @@ use std::sync::LazyLock;
 /// Runs the first scenario that shows `bug`, on the first of its seeds that does.
 fn failing_run(bug: Bug) -> FinishedRun {
     static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| scenarios::all().unwrap());
-    let shows = |scenario: &&Scenario| {
-        scenario
-            .plan
-            .shows
-            .iter()
-            .any(|shown| Bug::named(&shown.bug).contains(&bug))
-    };
+    let shows = |scenario: &&Scenario| scenario.plan.is_expected_to_show(bug);
     let plan = &SCENARIOS.iter().find(shows).unwrap().plan;
     let options = RunOptions {
         bug: Some(bug),
@@ -33,6 +27,7 @@ fn failing_run(bug: Bug) -> FinishedRun {
 
 #[derive(Debug, serde::Deserialize)]
 struct DiagramStep {
+    #[cfg(feature = "all-bugs")]
     at_us: u64,
     label: String,
     text: String,
@@ -48,53 +43,56 @@ fn diagram(run: &FinishedRun) -> Vec<DiagramStep> {
 fn race_names_the_cause_in_at_most_nine_lines() {
     let rows = [
         (
-            Bug::TokenActivationLag,
+            "token-activation-lag",
             &["answers call", "is committed, so it lacks call"][..],
         ),
         (
-            Bug::EnabledFlagLostOnBoot,
+            "enabled-flag-lost-on-boot",
             &["restarts from its disk", "whether auth is enabled"],
         ),
         (
-            Bug::PermCacheStaleAfterSnapshotA,
+            "perm-cache-stale-after-snapshot/a",
             &["installs a snapshot", "the permission cache"],
         ),
-        (Bug::AuditSyncedAfterStore, &["restarts from its disk"]),
-        (Bug::JournalUnsynced, &["fault: power of n"]),
-        (Bug::AuthIndexNotAtomic, &["had another state"]),
-        (Bug::WatchEventDuplicated, &["txn of"]),
-        (Bug::KeyRotationA, &["reloads its JWT key files"]),
-        (Bug::KeyRotationD, &["JWT key file"]),
-        (Bug::RecoveryKeepsTokensA, &["force a new cluster"]),
-        (Bug::RequestOptionsA, &["ignore_lease"]),
-        (Bug::PrevKvUnguardedA, &["with prev_kv"]),
-        (Bug::RefusedChangeReachesRaft, &["raft's members"]),
-        (Bug::RoleDeleteKeepsMembership, &["role-delete"]),
-        (Bug::ProviderTokenB, &["provider's token for root"]),
-        (Bug::ForwardedInAnyTerm, &["and again in term"]),
-        (Bug::SharedIdentitySlotA, &["(alice"]),
-        (Bug::SharedIdentitySlotB, &["the entry names the user"]),
-        (Bug::ServesWhileStartingB, &["without"]),
+        ("audit-log/a", &["restarts from its disk"]),
+        ("journal-unsynced", &["fault: power of n"]),
+        ("auth-index-not-atomic", &["had another state"]),
+        ("watch-event-duplicated", &["txn of"]),
+        ("key-rotation/a", &["reloads its JWT key files"]),
+        ("key-rotation/d", &["JWT key file"]),
+        ("recovery-keeps-tokens/a", &["force a new cluster"]),
+        ("request-options/a", &["ignore_lease"]),
+        ("prev-kv-unguarded/a", &["with prev_kv"]),
+        ("refused-change-reaches-raft", &["raft's members"]),
+        ("role-delete-keeps-membership", &["role-delete"]),
+        ("provider-token/b", &["provider's token for root"]),
+        ("forwarded-in-any-term", &["and again in term"]),
+        ("shared-identity-slot/a", &["(alice"]),
+        ("shared-identity-slot/b", &["the entry names the user"]),
+        ("serves-while-starting/b", &["without"]),
         (
-            Bug::MaintenanceRoleC,
+            "maintenance-role/c",
             &["revoke-role", "the permission cache"],
         ),
-        (Bug::FixedPeerTimeouts, &["is lost (no connection)"]),
-        (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
-        (Bug::StaleAlarmA, &["user-delete alice"]),
-        (Bug::LockOutlivesPermission, &["grant-permission app read"]),
-        (Bug::InvalidTokenCancelsWatch, &["change-password alice"]),
-        (Bug::RunningBackupB, &["login"]),
+        ("slow-peers/a", &["is lost (no connection)"]),
+        ("compacted-read-in-txn", &["get a [revision=2]"]),
+        ("stale-alarm/a", &["user-delete alice"]),
+        ("lock-outlives-permission", &["grant-permission app read"]),
+        ("invalid-token-cancels-watch", &["change-password alice"]),
+        ("running-backup/b", &["login"]),
         (
-            Bug::AuthnChangepwToctouB,
+            "authn-changepw-toctou/b",
             &["applies call", "change-password alice"],
         ),
-        (Bug::StorageMiscountA, &["truncates its log"]),
-        (Bug::StorageMiscountB, &["compacts its keys"]),
-        (Bug::AuditSkipsCancelledCall, &["indeterminate"]),
-        (Bug::MirrorRevertsMovedClients, &["compact the source"]),
+        ("storage-miscount/a", &["truncates its log"]),
+        ("storage-miscount/b", &["compacts its keys"]),
+        ("audit-log/g", &["indeterminate"]),
+        ("mirror-reverts-moved-clients", &["compact the source"]),
     ];
-    for (bug, expected) in rows.into_iter().take(thorough(8, usize::MAX)) {
+    let rows = rows
+        .into_iter()
+        .filter_map(|(bug, expected)| Some((built(bug)?, expected)));
+    for (bug, expected) in rows.take(thorough(8, usize::MAX)) {
         let run = failing_run(bug);
         let lines = race(&run.history, &run.finding());
         assert!(lines.len() <= 9, "{bug:?}: {lines:#?}");
@@ -107,36 +105,44 @@ fn race_names_the_cause_in_at_most_nine_lines() {
     }
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn race_of_a_providers_token_has_the_deletion_of_its_user() {
-    let cell = Cell::named("status--user-deleted--leader--after--provider--grpc--unbounded");
+    let cell = gatehouse_sim::matrix::Cell::named(
+        "status--user-deleted--leader--after--provider--grpc--unbounded",
+    );
     let mut plan = cell.unwrap().plan();
-    plan.bug = Some(Bug::ProviderTokenC.slug().to_owned());
+    plan.bug = Some("provider-token/c".to_owned());
     let run = run(&plan.into(), 1, &RunOptions::default());
     let lines = race(&run.history, &run.finding());
     assert!(lines.concat().contains("user-delete alice"), "{lines:#?}");
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn race_leaves_out_the_calls_and_delays_of_other_clients() {
     for (bug, other) in [
-        (Bug::RangeMergeEdgesA, "(dave: "),
-        (Bug::MaintenanceRoleB, "setup"),
-        (Bug::DisableKeepsTokensB, "proposing the write"),
+        ("range-merge-edges/a", "(dave: "),
+        ("maintenance-role/b", "setup"),
+        ("disable-keeps-tokens/b", "proposing the write"),
     ] {
-        let run = failing_run(bug);
+        let run = failing_run(built(bug).unwrap());
         let lines = race(&run.history, &run.finding());
         assert!(!lines.concat().contains(other), "{bug:?}: {lines:#?}");
     }
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn failure_without_a_call_lists_what_the_members_logged() {
     for (bug, line) in [
-        (Bug::SnapshotTransferForgotten, "sending a snapshot"),
-        (Bug::UnreadStreamPinsStoreA, "ending a backup"),
+        ("snapshot-transfer-forgotten", "sending a snapshot"),
+        ("unread-stream-pins-store/a", "ending a backup"),
     ] {
-        let text = failing_run(bug).verdict.explanation.join("\n");
+        let text = failing_run(built(bug).unwrap())
+            .verdict
+            .explanation
+            .join("\n");
         assert!(text.contains(line), "{text}");
     }
 }
@@ -171,9 +177,10 @@ fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
     );
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn random_delay_is_shown_only_if_a_step_of_the_race_follows_its_end() {
-    let run = failing_run(Bug::AuthRevisionIgnoredA);
+    let run = failing_run(built("auth-revision-ignored/a").unwrap());
     let steps = diagram(&run);
     let delays = Vec::from_iter(
         steps
@@ -204,6 +211,7 @@ fn passing_run_has_no_race() {
     assert!(race(&run.history, &run.finding()).is_empty());
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn verdict_names_the_cause() {
     for (bug, expected) in [
@@ -211,7 +219,7 @@ fn verdict_names_the_cause() {
         ("buffered-size-too-low", "[\"step "),
         ("shared-identity-slot/a", "roles grants read access to a/x"),
     ] {
-        let run = failing_run(Bug::named(bug)[0]);
+        let run = failing_run(built(bug).unwrap());
         let text = format!("{} {:?}", run.verdict, run.verdict.explanation);
         assert!(text.contains(expected), "{text}");
         assert!(!text.contains("lost access"), "{text}");

@@ -1,5 +1,6 @@
 //! Compares the table "When a revocation takes effect" of `docs/auth.md` with what the callers of the matrix get.
 
+use crate::bugs::built;
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::{Diagnosis, calls};
@@ -233,9 +234,9 @@ fn plan_with_role(name: &str, role: &str) -> (Plan, usize) {
 }
 
 /// Runs the edited plan of a cell, and returns the answer to alice's last call and the violated property.
-fn outcome(plan: Plan, bug: Option<&str>) -> (CellAnswer, Option<String>) {
+fn outcome(plan: Plan, bug: Option<Bug>) -> (CellAnswer, Option<String>) {
     let options = RunOptions {
-        bug: bug.map(|it| Bug::named(it)[0]),
+        bug,
         ..RunOptions::default()
     };
     let run = run(&plan.into(), 1, &options);
@@ -279,7 +280,7 @@ fn revocation_ends_an_open_call_even_if_it_is_undone() {
         let grant = toml::from_str(&format!("do='grant-role'\nuser='alice'\nrole='{role}'"));
         plan.clients[0].steps.insert(change + 1, grant.unwrap());
         assert_eq!(outcome(plan.clone(), None), (expected, None), "{name}");
-        if bug.is_some() {
+        if let bug @ Some(_) = bug.and_then(built) {
             assert_eq!(outcome(plan, bug).1.as_deref(), Some("P13"), "{name}");
         }
     }
@@ -299,7 +300,9 @@ fn backup_of_an_administrator_ends_with_its_credential() {
         plan.clients[0].steps.insert(change + 1, wait.unwrap());
         let denied = (CellAnswer::Denied, None);
         assert_eq!(outcome(plan.clone(), None), denied, "{name}");
-        let found = outcome(plan, Some(bug)).1;
-        assert!(matches!(found.as_deref(), Some("P13" | "P16")), "{name}");
+        if let bug @ Some(_) = built(bug) {
+            let found = outcome(plan, bug).1;
+            assert!(matches!(found.as_deref(), Some("P13" | "P16")), "{name}");
+        }
     }
 }

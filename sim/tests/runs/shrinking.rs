@@ -1,15 +1,14 @@
 //! Tests that minimisation makes a failing plan smaller and preserves its failure.
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::record::Outcome;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
-use gatehouse_sim::run::{FinishedRun, RunOptions};
+use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use std::cell::Cell;
 use std::sync::Arc;
 
-/// A plan for the minimiser to work on. Only one of its steps matters: a nested transaction that the server must deny
+/// A plan for the minimiser to work on. Only one of its steps matters: a request for the keys of a lease, which the server must deny
 /// for lack of permission. The many other steps are unrelated.
 const PLAN: &str = r#"
 version = 1
@@ -18,7 +17,8 @@ setup = [
   { do = "user-add", user = "root", password = "root-1" },
   { do = "grant-role", user = "root", role = "root" },
   { do = "user-add", user = "alice", password = "alice-1" },
-  { do = "put", key = "b", value = "0" },
+  { do = "lease-grant", lease = 1, ttl = 600 },
+  { do = "put", key = "b", value = "0", lease = 1 },
   { do = "auth-enable" },
 ]
 [liveness]
@@ -36,7 +36,7 @@ retry = true
 steps = [
   { do = "login", user = "alice", password = "alice-1", wait_for = "in" },
   { do = "get", key = "b", after_ms = [0, 90], repeat = 3 },
-  { do = "txn", success = [{ do = "txn", success = [{ do = "get", key = "b" }, { do = "get", key = "c" }] }] },
+  { do = "lease-time-to-live", lease = 1, keys = true },
   { do = "get", key = "c", use_token_of = "in" },
 ]
 [[fault]]
@@ -51,7 +51,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     plan.check().unwrap();
     let options = RunOptions {
-        bug: Some(Bug::NestedTxnUncheckedA),
+        bug: Some(Bug::LeaseKeysLeak),
         ..RunOptions::default()
     };
     let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
@@ -60,7 +60,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST));
     let MinimisedPlan { plan, run, .. } = shrunk.expect("the failure is reproducible");
     assert_eq!(run.verdict.property, property);
-    assert_eq!(plan.bug.as_deref(), Some("nested-txn-unchecked/a"));
+    assert_eq!(plan.bug.as_deref(), Some("lease-keys-leak"));
     let [alice] = &plan.clients[..] else {
         panic!(
             "expected exactly one client: {}",
@@ -75,7 +75,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     assert_eq!(
         steps.len(),
         2,
-        "expected only a login and a transaction: {steps:#?}"
+        "expected only a login and the request: {steps:#?}"
     );
     assert!(plan.faults.is_empty());
     // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
@@ -85,6 +85,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     assert_eq!(again.trace_hash, run.trace_hash);
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn minimisation_removes_permissions_that_only_change_the_response_to_a_wrong_log_entry() {
     let text = r#"
@@ -108,7 +109,7 @@ steps = [{ do = "put", key = "a", value = "2", wait_for = "in", repeat = 9 }]
 "#;
     let plan: Plan = toml::from_str(text).unwrap();
     let options = RunOptions {
-        bug: Some(Bug::SharedIdentitySlotB),
+        bug: Some(Bug::named("shared-identity-slot/b")[0]),
         ..RunOptions::default()
     };
     let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
@@ -121,7 +122,7 @@ steps = [{ do = "put", key = "a", value = "2", wait_for = "in", repeat = 9 }]
 fn minimiser_returns_its_best_plan_when_time_runs_out() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     let options = RunOptions {
-        bug: Some(Bug::NestedTxnUncheckedA),
+        bug: Some(Bug::LeaseKeysLeak),
         ..RunOptions::default()
     };
     let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
@@ -151,6 +152,7 @@ fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
 /// The planted bug lets a user keep a permission after its role is deleted. The plan triggers the bug twice, with a put
 /// and with a delete, and both violate the same property. The minimised plan must fail on the same operation as the
 /// original plan.
+#[cfg(feature = "all-bugs")]
 #[test]
 fn minimiser_does_not_switch_to_a_different_violation() {
     let text = r#"
@@ -187,15 +189,17 @@ steps = [
 "#;
     let plan: Plan = toml::from_str(text).unwrap();
     let options = RunOptions {
-        bug: Some(Bug::RoleDeleteKeepsCache),
+        bug: Some(Bug::named("role-delete-keeps-cache")[0]),
         ..RunOptions::default()
     };
     let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
-    let failure_of = |run: &FinishedRun| {
+    let failure_of = |run: &gatehouse_sim::run::FinishedRun| {
         let calls = gatehouse_judge::calls::read(&run.history);
         let call = &calls[&run.verdict.calls[0]];
         let refusal = match call.outcome {
-            Some(Outcome::Refused { message, .. }) => Some(message.to_string()),
+            Some(gatehouse_judge::record::Outcome::Refused { message, .. }) => {
+                Some(message.to_string())
+            }
             _ => None,
         };
         let subject = (std::mem::discriminant(call.op), refusal);
@@ -228,6 +232,7 @@ fn minimiser_removes_single_settings_and_options_and_a_fault_that_only_hides_a_c
         let login = "{ do = 'login', user = 'root', password = 'root-1' }";
         let text = format!("{start}\n{fields}\n[[client]]\nname = 'c'\nsteps = [{login}, {steps}]");
         let (plan, options) = (toml::from_str::<Plan>(&text).unwrap(), RunOptions::default());
+        if plan.bug.as_deref().and_then(crate::bugs::built).is_none() { continue; }
         let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
         let shrunk = shrink(&plan, first, &options, 1, &|| false).unwrap().plan;
         let text = gatehouse_clients::plan::text(&shrunk);

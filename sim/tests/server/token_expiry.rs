@@ -1,7 +1,6 @@
 //! Tests of simple token expiry. Any call on any member counts as a use of the token.
 
 use super::test_cluster::{TestCluster, error_code_and_text, simulate_with};
-use gatehouse::planted::Bug;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -42,9 +41,10 @@ fn token_expires_only_if_unused_on_every_member() {
     }
 }
 
+#[cfg(feature = "all-bugs")]
 #[test]
 fn planted_expiry_bug_keeps_an_idle_token_valid() {
-    let bug = Some(Bug::TokenLifetimeB);
+    let bug = Some(gatehouse::planted::Bug::named("token-lifetime/b")[0]);
     assert!(simulate_with(TTL, 0, bug, idle_token_works));
 }
 

@@ -9,7 +9,6 @@ use crate::api::service::Api;
 use crate::api::service::limits::SMALL_REQUEST_BYTES_MAX;
 use crate::api::service::owner::Owner;
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::{CommonName, ConnectionId, ExtraCall, Share};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -108,10 +107,7 @@ impl CallMemory {
     pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
         let (memory, size) = &mut *self.lock();
         *size += bytes;
-        match planted(Bug::LoneUserRejectedC) {
-            true => memory.reserve(*size),
-            false => memory.reserve_exact(*size),
-        }
+        memory.reserve_exact(*size)
     }
 
     pub(super) fn bytes(&self) -> usize {

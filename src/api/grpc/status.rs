@@ -7,7 +7,6 @@
 use crate::api::service::error::{ApiError, LockOrElectionError, RequestError};
 use crate::credential::passwords::PasswordHashingError;
 use crate::node::{NodeError, ProposalRejection};
-use crate::planted::{Bug, planted};
 use crate::state::ApplyError;
 use http::StatusCode;
 use tonic::{Code, Status};
@@ -19,9 +18,6 @@ type GrpcCodeAndText = (Code, &'static str);
 /// an operator can find the cause in the log.
 pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
     match code_and_text(error) {
-        Some((Code::NotFound, text)) if planted(Bug::WrongErrorCode) => {
-            Status::invalid_argument(text)
-        }
         Some((code, text)) => Status::new(code, text),
         None => Status::new(
             Code::Internal,

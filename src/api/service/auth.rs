@@ -11,7 +11,6 @@ use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::scaled;
 use crate::state::{
     ApplyError, ApplyResponse as Applied, Caller, KeyAndRangeEnd, Op, PasswordHash, Permission,
@@ -208,9 +207,8 @@ impl Api {
             deadline: call.deadline(),
         };
         let SuccessfulLogin { token, outcome } = attempt.run().await?;
-        let revision = outcome.revision + i64::from(planted(Bug::LoginRevisionAhead));
         Ok(pb::AuthenticateResponse {
-            header: Some(self.header(revision, outcome.term)),
+            header: Some(self.header(outcome.revision, outcome.term)),
             token,
         })
     }
@@ -309,7 +307,6 @@ impl Api {
         op: Op,
     ) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
-            _ if planted(Bug::AuthResponseLacksHeader) => Ok(None),
             (header, Applied::Done) => Ok(Some(header)),
             (_, other) => unreachable!("unexpected result for an auth change: {other:?}"),
         }

@@ -8,7 +8,6 @@ use super::identity::ResolvedCaller;
 use crate::audit::AuditedRequestResources;
 use crate::node::NodeError;
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::{address_in, unix_socket_path};
 use crate::state::{
     ApplyResponse as Applied, MemberAdd, MemberOp, Op, RpcAuthorisationRequirement, Version,
@@ -133,9 +132,7 @@ impl Api {
         };
         let written = self.write(call, Op::Member(op)).await;
         // A leader rejects a change after a check on its own state, which is stale if it has been deposed.
-        if let Err(ApiError::Node(NodeError::Hindered(_))) = written
-            && !planted(Bug::ClusterErrorUnchecked)
-        {
+        if let Err(ApiError::Node(NodeError::Hindered(_))) = written {
             (self.authorise_admin(call, RpcAuthorisationRequirement::Admin)).await?;
         }
         let (header, applied) = written?;

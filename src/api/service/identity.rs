@@ -101,12 +101,7 @@ impl Api {
             return Ok(self.resolve_certificate(call, view));
         };
         if let Some(jwt) = &self.jwt {
-            let now =
-                match planted(Bug::RepeatedLockIgnoresExpiry) && self.planted_repeats_lock(call) {
-                    true => 0,
-                    false => self.clock.unix_seconds(),
-                };
-            return match jwt.verify(text, now) {
+            return match jwt.verify(text, self.clock.unix_seconds()) {
                 Ok((claims, key_removal)) => {
                     let expiry = claims.provider_expiry;
                     call.set_token_validity(TokenValidity::new(key_removal, expiry, &self.clock));
@@ -157,18 +152,6 @@ impl Api {
             auth_revision: view.state.auth_revision(),
         };
         Ok(ResolvedCaller { caller, view })
-    }
-
-    /// Whether `call` is a Lock or Campaign call with the JWT claims of the last waiter that gave up.
-    fn planted_repeats_lock(&self, call: &CallContext) -> bool {
-        let token = self.jwt.as_ref().zip(call.token());
-        let Some((claims, _)) = token.and_then(|(jwt, text)| jwt.verify(text, 0).ok()) else {
-            return false;
-        };
-        let credential = Credential::Jwt(claims.revision.unwrap_or_default());
-        matches!(call.rpc(), "Lock" | "Campaign")
-            && self.planted_identity_slot.get().identity
-                == CallerIdentity::User(claims.user, credential)
     }
 
     /// Identifies the caller of a call that has no token. With `--client-cert-auth`, the caller is the user named by
@@ -257,12 +240,7 @@ impl Api {
             view = self.node.barrier(call.deadline()).await?;
         }
         call.set_user(&user);
-        let mut caller = Caller::with_provider_token(user);
-        if planted(Bug::ProviderTokenC)
-            && let CallerIdentity::User(_, credential) = &mut caller.identity
-        {
-            *credential = Credential::Certificate;
-        }
+        let caller = Caller::with_provider_token(user);
         Ok(ResolvedCaller { caller, view })
     }
 

@@ -5,19 +5,25 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::audit::AuditedRequestResources;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_reads, wait_for_reads};
-use crate::state::{ApplyResponse as Applied, Caller, Op, Range, RangeResult};
+use crate::state::{ApplyResponse as Applied, Caller, Op, Range, RangeResult, Txn};
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 use std::cmp::Ordering;
+
+/// A request that only reads keys.
+#[derive(Clone, Copy)]
+pub(super) enum RangeOrReadOnlyTxn<'m> {
+    Range(&'m Range),
+    Txn(&'m Txn),
+}
 
 impl Api {
     pub(in crate::api) async fn range(
@@ -29,17 +35,14 @@ impl Api {
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
         let read_request = RangeOrReadOnlyTxn::Range(&range);
-        let resolved = self.resolve_read(call, serializable, read_request).await?;
-        let ResolvedCaller { caller, view } = self.planted_load_view_again(resolved, &range);
+        let ResolvedCaller { caller, view } =
+            self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
         let found = self.read_range(call, &view, &caller, &range).await;
         let found = found.map_err(|error| self.read_error(call, &range, error))?;
         if planted(Bug::UnansweredReadA) && found.kvs.is_empty() {
             std::future::pending::<()>().await;
-        }
-        if planted(Bug::UnansweredReadB) && found.kvs.is_empty() {
-            return Err(crate::node::NodeError::NoLeader.into());
         }
         charge_reads(self.node.member_id(), 1 + found.kvs.len());
         wait_for_reads(self.node.member_id()).await;
@@ -194,18 +197,23 @@ impl Api {
         });
         if serializable {
             let resolved = self.resolve_for_keys(call).await?;
-            return self
-                .planted_split_check_from_read(call, resolved, read_request)
-                .await;
+            window::pass_in_call(
+                ServerDelayPoint::CheckToRead,
+                self.node.member_id(),
+                call.id(),
+            )
+            .await;
+            if planted(Bug::SerializableNoRecheckA)
+                && let RangeOrReadOnlyTxn::Range(range) = read_request
+                && (resolved.view.state.permit_range(&resolved.caller, range)).is_ok()
+            {
+                let (caller, view) = (Caller::INTERNAL, self.node.view());
+                return Ok(ResolvedCaller { caller, view });
+            }
+            return Ok(resolved);
         }
         if self.is_learner() {
             return Err(ApiError::Learner);
-        }
-        if let Some(prechecked) = self
-            .planted_check_read_before_read_index(call, read_request)
-            .await?
-        {
-            return Ok(prechecked);
         }
         let view = self.node.linearizable_view(call.deadline()).await?;
         let resolved = self.resolve_after_read_index(call, view).await?;
@@ -215,7 +223,7 @@ impl Api {
             call.id(),
         )
         .await;
-        self.planted_retry_on_old_revision(call, resolved).await
+        Ok(resolved)
     }
 }
 

@@ -23,7 +23,6 @@ impl Api {
         }
         // The minimum TTL depends on this member's flags, so it is applied here and the entry carries the final TTL.
         let ttl = message.ttl.max(shortest_ttl(self.node.config().election));
-        let ttl = ttl.saturating_add(planted(Bug::LeaseTimingA).into());
         let op = Op::LeaseGrant(LeaseGrant { id, ttl });
         let (header, applied) = self.write(call, op).await?;
         let Applied::LeaseGranted(LeaseGrant { id, ttl }) = applied else {
@@ -114,9 +113,6 @@ impl Api {
     /// Returns the remaining TTL of lease `id` in whole seconds. It is 0 for a lease that has expired but is not revoked
     /// yet. Returns `None` if the lease is gone, or if its id now belongs to a lease with another TTL than `granted_ttl`.
     async fn seconds_left(&self, id: i64, granted_ttl: i64) -> Option<i64> {
-        if planted(Bug::LeaseTimingB) {
-            return Some(granted_ttl);
-        }
         match self.node.corrected_lease_times(id).await {
             Some((ttl, left)) if ttl == granted_ttl => {
                 Some(i64::try_from(left.as_secs()).unwrap_or(i64::MAX))

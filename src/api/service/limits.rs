@@ -126,10 +126,10 @@ impl ClientLimits {
     ) -> Result<WritePermits, NodeError> {
         let take = |semaphore, count| self.take(semaphore, count, (&owner, bytes), deadline);
         let mut room = None;
-        if is_grant && !planted(Bug::ConcurrentGrantsUnlimited) {
+        if is_grant {
             let bytes = bytes.min(scaled(PROPOSED_GRANT_BYTES_MAX));
             room = Some(take(Arc::clone(&self.proposed_grant_bytes), bytes).await?);
-        } else if bytes > SMALL_WRITE_BYTES_MAX && !planted(Bug::LargeWritesShareOneQueue) {
+        } else if bytes > SMALL_WRITE_BYTES_MAX {
             let bytes = bytes.min(scaled(PROPOSED_BYTES_PER_OWNER_MAX));
             room = Some(take(self.proposed_bytes.of(owner.clone()), bytes).await?);
         }

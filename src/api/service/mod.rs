@@ -18,8 +18,6 @@ pub(super) mod limits;
 mod maintenance;
 mod metrics;
 pub(super) mod owner;
-mod planted_bugs;
-mod planted_identity_slot;
 mod queue;
 mod range_stream;
 mod staleness;
@@ -37,16 +35,17 @@ use crate::metrics::{HealthCheckMetrics, RpcMetrics};
 use crate::node::{Node, ReadView, WritePermits};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, any_planted, planted};
+use crate::planted::{Bug, planted};
 use crate::platform::{
     BackgroundPool, Clock, TrafficCounters, WarningRateLimiter, WatchChannelReceiver,
 };
-use crate::state::{ApplyError, ApplyResponse, Caller, Command, MemberOp, Op};
+use crate::state::{
+    ApplyError, ApplyResponse, Caller, Command, MemberOp, Op, planted_checks_early,
+};
 use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
 use limits::ClientLimits;
-use planted_identity_slot::SharedCallerForPlantedBugs;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -84,8 +83,6 @@ pub(super) struct Api {
     background: Arc<BackgroundPool>,
     /// Start time of the member, in nanoseconds since the Unix epoch.
     started: i64,
-    /// Whether auth was enabled when the member started. Used only by a planted bug.
-    planted_auth_enabled_at_start: bool,
     calls: Arc<RpcMetrics>,
     health_checks: HealthCheckMetrics,
     /// Whether membership changes are allowed even if they may cost the cluster its quorum
@@ -101,9 +98,6 @@ pub(super) struct Api {
     audit: AuditLog,
     denial_warnings: WarningRateLimiter,
     failed_resumptions: watch::FailedResumptions,
-    /// Storage for one caller identity, shared by all calls. It is used only by the variants of the planted bug
-    /// `shared-identity-slot`, which make a call run as the wrong user.
-    planted_identity_slot: SharedCallerForPlantedBugs,
 }
 
 impl Api {
@@ -113,7 +107,6 @@ impl Api {
         monitoring: MonitoringOptions,
     ) -> Api {
         let api = Api {
-            planted_auth_enabled_at_start: node.view().state.auth_enabled(),
             limits: ClientLimits::new(node.config().max_request_bytes),
             node,
             passwords: credentials.passwords,
@@ -135,7 +128,6 @@ impl Api {
             audit: monitoring.audit,
             denial_warnings: WarningRateLimiter::default(),
             failed_resumptions: watch::FailedResumptions::default(),
-            planted_identity_slot: SharedCallerForPlantedBugs::default(),
         };
         if cfg!(simulated) {
             api.node.observer().node_started(&api.node);
@@ -204,8 +196,6 @@ impl Api {
     }
 
     /// Proposes `op` on behalf of the caller and waits until this member has applied it.
-    ///
-    /// Real builds contain no planted bugs: `any_planted` and `planted` are constant `false` there.
     async fn write(
         &self,
         call: &CallContext,
@@ -215,12 +205,14 @@ impl Api {
         if !(call.is_composite() && matches!(op, Op::LeaseGrant(_))) {
             call.audit().describe(|| AuditedRequestResources::of(&op));
         }
-        let resolved = if any_planted() {
-            self.planted_resolve_writer(call, &op).await?
-        } else {
-            self.resolve(call, self.node.view()).await?
-        };
+        if planted(Bug::CheckAtApiLayerA) && planted_checks_early(&op) {
+            self.node.barrier(call.deadline()).await?;
+        }
+        let resolved = self.resolve(call, self.node.view()).await?;
         let (caller, view) = (resolved.caller, resolved.view);
+        if planted_checks_early(&op) {
+            view.state.permit(&caller, &op)?;
+        }
         // An invalid token is ignored while auth is disabled. This member may lag, however, and auth may be enabled by
         // the time the entry is applied.
         let token_was_ignored = caller == Caller::ANONYMOUS
@@ -232,7 +224,7 @@ impl Api {
             // Boxed, so that it does not enlarge the future of every write.
             Box::pin(self.check_space(call, &caller, &op)).await?;
         }
-        if is_denied && !planted(Bug::AnonymousWritesProposed) {
+        if is_denied {
             self.deny_early(call, &caller, &op).await?;
         }
         let permits = self.admit_op(call, &caller, &op).await?;
@@ -344,8 +336,7 @@ impl Api {
 /// A membership change is checked for any caller: the log admits one at a time, so denied ones would delay those of `root`.
 fn early_denial(view: &ReadView, caller: &Caller, op: &Op) -> Option<ApplyError> {
     let takes_turn = matches!(op, Op::Member(op) if !matches!(op, MemberOp::Alarm(_)));
-    if view.state.has_valid_identity(caller) && (!takes_turn || planted(Bug::MaintenanceUnguardedB))
-    {
+    if view.state.has_valid_identity(caller) && !takes_turn {
         return None;
     }
     view.state.permit(caller, op).err()

@@ -8,20 +8,18 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use super::planted_bugs::RangeOrReadOnlyTxn;
+use super::kv::RangeOrReadOnlyTxn;
 use super::stream_access::StreamAccess;
 use super::validate;
 #[cfg(simulated)]
 use crate::hold::{self, HoldPoint};
 use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::charge_reads;
 use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult, State};
 use crate::tuning;
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
-use std::sync::Arc;
 
 /// The remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct RangeResponseChunks {
@@ -40,7 +38,6 @@ pub(in crate::api) struct RangeResponseChunks {
     /// Template for the last chunk of the response. It holds the fields that no earlier chunk carries: `header`,
     /// `count` and `more`.
     last_chunk: Option<pb::RangeResponse>,
-    _planted_view: Option<Arc<ReadView>>,
 }
 
 impl Api {
@@ -56,10 +53,7 @@ impl Api {
         let mut resolved = self.resolve_read(call, serializable, read_request).await?;
         let mut access = loop {
             let (caller, keys) = (resolved.caller.clone(), range.range.clone());
-            let permit = move |state: &State| match planted(Bug::RangeStreamCheckedOnce) {
-                true => Ok(()),
-                false => state.permit_open_watch(&caller, &keys),
-            };
+            let permit = move |state: &State| state.permit_open_watch(&caller, &keys);
             let access = StreamAccess::follow(self, call, permit);
             if self.node.view().state.meta().generation == resolved.view.state.meta().generation {
                 break access;
@@ -93,7 +87,6 @@ impl Api {
             call: call.id().to_owned(),
             access,
             first_chunk: None,
-            _planted_view: planted(Bug::UnreadStreamPinsStoreA).then(|| Arc::clone(&view)),
             revision,
             keys_only,
             keys: kvs.into_iter(),

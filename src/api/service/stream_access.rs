@@ -10,7 +10,6 @@ use super::error::ApiError;
 use super::token_validity::TokenValidity;
 use crate::config::{STALENESS_DEFAULT, STALENESS_OFF};
 use crate::node::{AuthChangeSubscription, Node, NodeError};
-use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, State};
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,13 +50,10 @@ impl StreamAccess {
     ) -> StreamAccess {
         let permit: PermissionCheck = Arc::new(permit);
         let check = Arc::clone(&permit);
-        let validity = call
-            .token_validity()
-            .filter(|_| !planted(Bug::KeyRotationF));
         StreamAccess {
             permit,
             changes: (api.node.auth_changes()).subscribe(move |state| check(state).is_err()),
-            validity: validity.unwrap_or_default(),
+            validity: call.token_validity().unwrap_or_default(),
             max_staleness: api.max_staleness,
             index: 0,
         }
@@ -84,7 +80,7 @@ impl StreamAccess {
         };
         let view = tokio::select! {
             biased;
-            Some(state) = self.changes.after(self.index), if !planted(Bug::RunningBackupC) => return Some(state),
+            Some(state) = self.changes.after(self.index) => return Some(state),
             view = node.wait_for_view(|view| (self.permit)(&view.state).is_err()) => view,
             view = invalid_token => view,
         };

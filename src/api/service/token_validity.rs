@@ -32,14 +32,6 @@ impl TokenValidity {
         }
     }
 
-    /// Returns the same conditions without the expiry time, for a planted bug.
-    pub(super) fn planted_without_expiry(self) -> TokenValidity {
-        TokenValidity {
-            expiry: None,
-            ..self
-        }
-    }
-
     /// Checks that the call may continue now.
     ///
     /// # Errors

@@ -54,9 +54,6 @@ pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> 
     if request.ignore_lease && request.lease != 0 {
         return Err(RequestError::LeaseProvided);
     }
-    if planted(Bug::ValidPutRejected) && request.ignore_value && request.lease != 0 {
-        return Err(RequestError::LeaseProvided);
-    }
     Ok(())
 }
 

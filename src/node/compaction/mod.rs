@@ -10,7 +10,6 @@ pub(super) mod sweeper;
 use super::event::EventLoopInput;
 use super::{Node, NodeError};
 use crate::config::AutoCompactionRetention;
-use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{ApplyError, Caller, Command, Op};
 use futures_util::future::{BoxFuture, FutureExt as _, pending};
@@ -83,7 +82,7 @@ impl AutoCompactor {
                 () = self.wait(interval) => {}
             }
             let leads = self.node.check_leads().is_ok();
-            if running.is_none() && leads && !planted(Bug::AutoCompactionB) {
+            if running.is_none() && leads {
                 running = self.start_if_due(&mut schedule);
             }
         }

@@ -3,7 +3,6 @@
 //! clock; the caller passes in the time.
 
 use crate::config::AutoCompactionRetention;
-use crate::planted::{Bug, planted};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -124,11 +123,6 @@ impl CompactionSchedule {
                 oldest
             }
             CompactionRetentionMode::Count(count) => before(*count),
-        };
-        let revision = if planted(Bug::AutoCompactionA) {
-            before(0)
-        } else {
-            revision
         };
         (revision > 0 && revision != self.compacted).then_some(revision)
     }

@@ -4,7 +4,6 @@ use super::EventLoop;
 use crate::node::apply::{AppliedBatchResults, SLOW_APPLY};
 use crate::node::failure::MemberError;
 use crate::node::peer::background_heartbeats::BackgroundHeartbeats;
-use crate::planted::{Bug, planted};
 use crate::platform::charge_apply;
 use crate::tuning;
 use raft::eraftpb::Entry;
@@ -29,13 +28,10 @@ impl EventLoop {
         let results = self
             .applier
             .apply(committed, log, proposals, observer, || {
-                if !planted(Bug::DeletionStopsHeartbeats) {
-                    heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
-                }
+                heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
             })?;
         assert!(
-            results.is_large_deletion == heartbeats.is_some()
-                || planted(Bug::DeletionStopsHeartbeats),
+            results.is_large_deletion == heartbeats.is_some(),
             "heartbeats must continue during a large deletion"
         );
         // A denied deletion must not postpone the expiry of leases.

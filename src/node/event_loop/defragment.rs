@@ -9,7 +9,6 @@ use crate::node::defragment_tasks::{
 use crate::node::defragmentation::DefragmentPhase;
 use crate::node::failure::MemberError;
 use crate::node::self_check::check_synced;
-use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_rows};
 use crate::storage::{BlobMover, DefragmentedStore, StorageError, StoreCopy};
 use crate::tuning;
@@ -155,9 +154,6 @@ impl EventLoop {
     async fn start_copy(&mut self) -> DefragmentPhase {
         let (storage, disk) = (&self.applier.storage, self.applier.disk.clone());
         match blocking(|| DatabaseCopyTask::spawn(storage, disk, self.raft.raft.id)) {
-            Ok(mut task) if planted(Bug::DefragmentBlocksEventLoop) => {
-                DefragmentPhase::after_copy(task.caught_up().await)
-            }
             Ok(task) => DefragmentPhase::Copying(task),
             Err(cause) => DefragmentPhase::Failed(cause),
         }
@@ -169,9 +165,6 @@ impl EventLoop {
         &mut self,
         copy: StoreCopy,
     ) -> Result<DefragmentPhase, MemberError> {
-        if planted(Bug::DefragmentUnboundedLastStep) {
-            return self.switch_to_copy(copy).await;
-        }
         if !copy.is_caught_up() {
             let (disk, member_id) = (self.applier.disk.clone(), self.raft.raft.id);
             let task = DatabaseCopyTask::resume(copy, disk, member_id);

@@ -132,7 +132,7 @@ impl EventLoop {
     /// Lets a member that cannot campaign, such as a learner, find out whether it has been removed. Its peers tell it
     /// only in response to a frame, and raft sends none without a leader.
     pub(super) fn probe_peers_if_idle(&self) {
-        if !self.raft.raft.promotable() && !planted(Bug::RemovedLearnerKeepsRunning) {
+        if !self.raft.raft.promotable() {
             self.peers.probe_if_all_silent();
         }
     }

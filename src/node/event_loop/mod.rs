@@ -36,7 +36,6 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::hold::{self, HoldPoint};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
-use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_apply, drop_in_background, wait_for_reads};
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
@@ -262,8 +261,7 @@ impl EventLoop {
                 assert!(
                     !cfg!(simulated)
                         || successor.is_none()
-                        || successor == self.raft.raft.lead_transferee
-                        || planted(Bug::RefusedChangeReachesRaft),
+                        || successor == self.raft.raft.lead_transferee,
                     "the caller must wait only for a transfer that raft has begun"
                 );
                 // The caller may have been dropped.
@@ -363,11 +361,10 @@ impl EventLoop {
         // These entries are durable on a quorum, so their callers need not wait for the sync below.
         self.apply(&ready.take_committed_entries()).await?;
         let (entries, hard_state) = (ready.take_entries(), ready.hs().cloned());
-        let must_sync = ready.must_sync() || planted(Bug::WastedWorkB);
         let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
         let appended = self
             .applier
-            .append(entries, hard_state, must_sync, log, observer);
+            .append(entries, hard_state, ready.must_sync(), log, observer);
         appended.await?;
         // Votes and acknowledgements may be sent only now that their data is durable.
         self.send(ready.take_persisted_messages());
@@ -408,9 +405,6 @@ impl EventLoop {
         let term = self.raft.raft.term;
         self.publish_sole_member_index();
         self.token_keeper.applied(&self.applier.state);
-        self.token_keeper
-            .planted_wait_for_login_queue(&results.effects)
-            .await;
         if results.installed {
             self.lease_keeper.installed(&self.applier.state);
             if cfg!(simulated) {

@@ -64,8 +64,6 @@ impl EventLoop {
         };
         let later = self.commands(index, self.raft.raft.raft_log.last_index());
         later.is_some_and(|later| !later.iter().any(outdates))
-            || planted(Bug::StaleAlarmA)
-            || planted(Bug::StaleAlarmB)
     }
 
     /// Returns the commands in the entries from `after + 1` to `last`, or `None` if these are too large or not in the log.

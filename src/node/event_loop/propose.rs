@@ -4,7 +4,6 @@ use super::EventLoop;
 use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use crate::node::event::ForwardedProposal;
 use crate::node::versions::needs_newer_cluster;
-use crate::planted::{Bug, planted};
 use crate::tuning;
 use crate::wire::entry::decode;
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -73,7 +72,7 @@ impl EventLoop {
                 let _ = answer.send(ProposalAppendOutcome::Rejected(
                     ProposalRejection::OlderMembers,
                 ));
-            } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
+            } else if expected == term {
                 self.append_to(
                     &mut batch,
                     entry,

@@ -6,7 +6,6 @@ use crate::node::peer::guard::TERM_MAX;
 use crate::node::snapshot::inbox::SnapshotReceiverState;
 use crate::observer::ObservedEvent;
 use crate::pb::gatehousepb as pb;
-use crate::planted::{Bug, planted};
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tokio::sync::oneshot;
@@ -117,9 +116,6 @@ impl EventLoop {
 
     /// Drops the snapshots kept for `peers`, whose connections have been closed, and lets raft try again.
     pub(super) fn withdraw_snapshots_for(&mut self, peers: Vec<u64>) {
-        if planted(Bug::SnapshotTransferForgotten) {
-            return;
-        }
         for peer in peers {
             if self.raft.store().offers().withdraw_for(peer) {
                 self.deferred.snapshot_lost.insert(peer);

@@ -5,8 +5,6 @@ use crate::node::barriers::RETRY_TICKS;
 use crate::node::failure::MemberError;
 use crate::node::proposal::Proposal;
 use crate::node::versions::required_version_for_internal;
-use crate::planted::{Bug, planted};
-use raft::StateRole;
 
 /// The counters that a tick advances.
 #[derive(Clone, Copy)]
@@ -20,9 +18,6 @@ impl EventLoop {
     pub(super) fn tick(&mut self) -> Result<(), MemberError> {
         if cfg!(simulated) {
             self.observer.ticked(&|| self.first_busy_part());
-        }
-        if planted(Bug::WastedWorkA) && self.raft.raft.state == StateRole::Leader {
-            self.raft.raft.bcast_append();
         }
         let before = self.timers();
         #[cfg(simulated)]

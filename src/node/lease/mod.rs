@@ -15,7 +15,6 @@ use crate::node::proposal::internal::{
     InternalProposalHandle, InternalProposalStatus, InternalProposer,
 };
 use crate::node::proposal::{Proposal, RequestIdGenerator};
-use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::v2::{self, V2State};
 use crate::state::{LeaseGrant, LeaseRecord, Op, State};
@@ -179,7 +178,7 @@ impl LeaseExpirer {
     }
 
     fn extend_leases(&self, set_late_at: Option<u64>) {
-        if !self.skips_grace && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
+        if !self.skips_grace {
             self.clock
                 .deadlines()
                 .extend(self.clock.clock.mono(), set_late_at);
@@ -201,9 +200,7 @@ impl LeaseExpirer {
         for (id, record) in changes {
             let is_late = record.is_some_and(|record| record.renewed_index <= self.late_index);
             deadlines.applied(now, id, record, is_late.then_some(index));
-            if !planted(Bug::LeaseCheckpointB) {
-                deadlines.follow_checkpoint(now, id, self.late_index);
-            }
+            deadlines.follow_checkpoint(now, id, self.late_index);
         }
     }
 
@@ -217,7 +214,7 @@ impl LeaseExpirer {
         // Entries of an earlier term after `append.index` may be about to be overwritten.
         let lags = append.commit > log.last_index()
             || (append.commit > append.index && log.last_term() < append.term);
-        if lags && !planted(Bug::LeaseCheckpointC) {
+        if lags {
             self.late_index = self.late_index.max(append.commit);
         }
     }
@@ -233,9 +230,7 @@ impl LeaseExpirer {
     /// Records that this member or a follower has been unable to process renewals for the last `duration`. Leases and
     /// v2 keys that became due in that time get one more election timeout, in which the waiting renewals arrive.
     pub(in crate::node) fn member_was_busy(&mut self, duration: Duration) {
-        if !planted(Bug::DeletionExpiresLeases) {
-            self.busy_periods.record(self.clock.clock.mono(), duration);
-        }
+        self.busy_periods.record(self.clock.clock.mono(), duration);
     }
 
     /// Returns the proposals that are due now. They expire leases, or keys of the v2 API.
@@ -281,7 +276,6 @@ impl LeaseExpirer {
 
     /// Returns proposals to expire the leases whose deadline is at or before `cutoff`.
     fn expire(&mut self, cutoff: Duration) -> Vec<Proposal> {
-        let cutoff = cutoff.saturating_sub(Duration::from_secs(planted(Bug::LeaseTimingC).into()));
         let deadlines = self.clock.deadlines();
         self.expiries
             .retain(|_, (_, pending)| matches!(pending.status(), InternalProposalStatus::Pending));
@@ -335,7 +329,7 @@ impl LeaseExpirer {
             _ => None,
         };
         let restarted: BTreeSet<i64> = unapplied.iter().filter_map(restarted_lease).collect();
-        due.retain(|(id, _)| !restarted.contains(id) || planted(Bug::LeaseCheckpointA));
+        due.retain(|(id, _)| !restarted.contains(id));
         if is_complete && !due.is_empty() {
             let (_, proposal) = self.proposer.begin(Op::LeaseCheckpoint(due));
             // If raft drops the entry, the leases are still due at a later tick.

@@ -4,7 +4,6 @@
 //! event loop checks [`RaftLogStore::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
 use super::snapshot::offers::OutgoingSnapshots;
-use crate::planted::{Bug, planted};
 use crate::platform::scaled;
 use crate::storage::{LoadedStore, RaftLogSizeTracker, Storage, StorageError};
 use protobuf::Message as _;
@@ -518,9 +517,7 @@ impl LogTailCache {
                 .entries
                 .pop_front()
                 .expect("the cache is not empty, as the loop condition has just checked");
-            if !planted(Bug::StorageMiscountC) {
-                self.bytes -= encoded_size(&oldest);
-            }
+            self.bytes -= encoded_size(&oldest);
         }
     }
 

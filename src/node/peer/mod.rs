@@ -25,7 +25,6 @@ use crate::node::shared::SharedNodeState;
 use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::node::snapshot::sender::SnapshotTransfer;
 use crate::node::token::ages::EntryAges;
-use crate::planted::{Bug, planted};
 use crate::platform::{
     Channel, ClientTls, Clock, WatchChannelSender, address_in, addresses_in, watched,
 };
@@ -251,12 +250,7 @@ impl PeerTransport {
             return;
         };
         link.tick_bytes += bytes;
-        let planted_shares_connection =
-            planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
-        if link.tick_bytes < tuning::bulk_bytes_per_tick()
-            || link.heartbeats.is_some()
-            || planted_shares_connection
-        {
+        if link.tick_bytes < tuning::bulk_bytes_per_tick() || link.heartbeats.is_some() {
             return;
         }
         let (addresses, metrics) = (link.dialled_addresses(), Arc::clone(&link.metrics));

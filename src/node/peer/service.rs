@@ -384,7 +384,7 @@ impl PeerServiceInner {
     ) -> Result<(), Status> {
         while !answer.is_closed() {
             SingleTimerSleep::new(self.timeouts.keepalive_frame_interval()).await;
-            if let Some(id) = peer.filter(|_| !planted(Bug::RemovedLearnerKeepsRunning)) {
+            if let Some(id) = peer {
                 self.check_sender(id)?;
             }
             // If the previous frame is still queued, no new one is needed.

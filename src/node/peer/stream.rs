@@ -12,7 +12,6 @@ use crate::node::token::ages::EntryAges;
 use crate::node::versions::handshake::{self, CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::planted::{Bug, planted};
 use crate::platform::{Channel, WatchChannelReceiver, timing_bytes};
 use crate::state::{ClusterHistory, Version};
 use crate::tuning;
@@ -131,9 +130,7 @@ impl PeerStreamSender {
         let mut request = Request::new(ReceiverStream::new(outgoing));
         handshake::attach_version(self.version, request.metadata_mut());
         handshake::attach_id(MEMBER_ID_KEY, self.member_id, request.metadata_mut());
-        if self.timeouts.counts_progress {
-            self.lane.announce(request.metadata_mut());
-        }
+        self.lane.announce(request.metadata_mut());
         let dial = self.histories.begin_dial(self.peer_id);
         self.sent_history = dial.own;
         attach_history(dial.own, request.metadata_mut());
@@ -149,9 +146,7 @@ impl PeerStreamSender {
                 let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
                 handshake::admit(version, cluster).map_err(|rejection| error_chain(&rejection))?;
                 self.peer_version.store(version.number(), Ordering::Relaxed);
-                if handshake::id_of(CLUSTER_ID_KEY, response.metadata()) == Some(self.cluster_id)
-                    && !planted(Bug::TokenLifetimeF)
-                {
+                if handshake::id_of(CLUSTER_ID_KEY, response.metadata()) == Some(self.cluster_id) {
                     self.entry_ages.merge(response.metadata());
                 }
                 Ok((frames, response.into_inner()))

@@ -3,7 +3,6 @@
 //! arrive.
 
 use crate::config::Config;
-use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ChannelOptions, ClientTls, Keepalive, ServeOptions};
 use std::time::Duration;
 
@@ -38,25 +37,16 @@ pub(crate) struct PeerTimeouts {
     pub(in crate::node) first_response: Duration,
     /// The raft election timeout in ticks. If the configured timeout is shorter than ten ticks, this value is ten.
     pub(in crate::node) election_ticks: u32,
-    /// Whether any received data proves that a connection is alive, even while a keepalive ping is overdue. Only a
-    /// planted bug in the simulator sets this to false.
-    pub(in crate::node) counts_progress: bool,
     keepalive: Keepalive,
 }
 
 impl PeerTimeouts {
     pub(crate) fn new(config: &Config) -> PeerTimeouts {
-        let planted_fixed_timeouts = planted(Bug::FixedPeerTimeouts);
-        let (election, ticks) = if planted_fixed_timeouts {
-            (Duration::ZERO, 0)
-        } else {
-            (config.election, config.election_ticks())
-        };
+        let (election, ticks) = (config.election, config.election_ticks());
         PeerTimeouts {
             connect: TIMEOUT_MIN.max(2 * election),
             first_response: TIMEOUT_MIN.max(3 * election),
             election_ticks: ELECTION_TICKS_MIN.max(ticks),
-            counts_progress: !planted_fixed_timeouts,
             keepalive: Keepalive {
                 interval: PEER_KEEPALIVE.interval.max(election / 2),
                 timeout: PEER_KEEPALIVE.timeout.max(election),
@@ -81,7 +71,7 @@ impl PeerTimeouts {
             connect_timeout: self.connect,
             keepalive: Some(self.keepalive),
         };
-        Channel::with_keepalive_mode(addresses, options, self.counts_progress, tls)
+        Channel::with_keepalive_mode(addresses, options, true, tls)
     }
 
     /// Returns the server options for a listener that accepts connections from peers. The returned options contain no
@@ -90,7 +80,7 @@ impl PeerTimeouts {
         let default = ServeOptions::default();
         ServeOptions {
             keepalive: Some(self.keepalive),
-            counts_progress: self.counts_progress,
+            counts_progress: true,
             handshake_timeout: default.handshake_timeout.max(self.connect),
             window_bytes: WINDOW_BYTES,
             ..default

@@ -40,7 +40,7 @@ fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<BackupStream, Mem
         &NoopObserver,
         &AuditLog::default(),
     )?;
-    storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
+    storage.buffer_applied_state(state.meta(), &loaded.hard_state)?;
     storage.begin(CommitDurability::Synced)?.commit()?;
     BackupStream::new(storage.snapshot()?).map_err(MemberError::Disk)
 }

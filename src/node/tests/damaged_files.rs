@@ -186,7 +186,7 @@ async fn start(directory: &Path) -> Result<RecoveredMemberData, MemberError> {
             storage.buffer_writes(&applied.writes);
         }
     }
-    storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
+    storage.buffer_applied_state(state.meta(), &loaded.hard_state)?;
     let number = storage.begin(CommitDurability::Synced)?.commit()?;
     commits.record(number).map_err(MemberError::Disk)?;
     let reader = storage.reader()?;

@@ -84,7 +84,7 @@ pub(super) fn populated_store() -> Storage {
         storage.buffer_writes(&applied.writes);
         let hard_state = HardState::default();
         storage
-            .buffer_applied_state(Some(state.meta()), &hard_state)
+            .buffer_applied_state(state.meta(), &hard_state)
             .unwrap();
     }
     storage

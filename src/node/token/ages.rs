@@ -53,10 +53,6 @@ impl EntryAges {
         self.samples().index_at(self.now().saturating_sub(age))
     }
 
-    pub(super) fn planted_clear(&self) {
-        self.samples().samples.clear();
-    }
-
     /// Adds the samples to a response to a peer.
     pub(in crate::node) fn attach(&self, metadata: &mut MetadataMap) {
         let text = self.samples().encode(self.now());

@@ -4,7 +4,6 @@
 
 pub(in crate::node) mod ages;
 mod grace;
-mod planted_login_queue;
 mod reports;
 pub(in crate::node) mod uses;
 
@@ -17,13 +16,10 @@ use crate::node::proposal::internal::{
 use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::node::token::ages::EntryAges;
 use crate::node::token::grace::ExpiryGrace;
-use crate::node::token::planted_login_queue::PlantedBugLoginQueue;
 use crate::node::token::reports::TokenUseReporter;
 use crate::node::token::uses::RecentlyUsedTokens;
-use crate::node::watch::AppliedEntryEffects;
-use crate::planted::{Bug, planted};
 use crate::platform::Clock;
-use crate::state::{Op, State, StoreWrite};
+use crate::state::{Op, State};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,9 +51,6 @@ pub(in crate::node) struct TokenLifetimeManager {
     /// Raft term in which `report` was proposed.
     report_term: u64,
     expiry: Option<InternalProposalHandle>,
-    /// Queue of the logins that this member has applied. It is used only when the simulator switches on the planted bug
-    /// `TokenKeeperLockCycle`.
-    planted_login_queue: PlantedBugLoginQueue,
 }
 
 impl TokenLifetimeManager {
@@ -81,7 +74,6 @@ impl TokenLifetimeManager {
             report: None,
             report_term: 0,
             expiry: None,
-            planted_login_queue: PlantedBugLoginQueue::new(),
         }
     }
 
@@ -89,9 +81,6 @@ impl TokenLifetimeManager {
     pub(in crate::node) fn set_leader(&mut self, term: u64, leader: u64) {
         if (self.term, self.leader) != (term, leader) {
             (self.term, self.leader, self.expiry) = (term, leader, None);
-            if planted(Bug::TokenLifetimeD) {
-                self.shared.ages.planted_clear();
-            }
         }
     }
 
@@ -99,23 +88,6 @@ impl TokenLifetimeManager {
     pub(in crate::node) fn applied(&mut self, state: &State) {
         if state.has_simple_tokens() {
             self.shared.ages.applied(state.meta().applied_index);
-        }
-    }
-
-    /// Implements the planted bug `TokenKeeperLockCycle`, a deadlock that the simulator can switch on.
-    ///
-    /// The function adds the logins in `effects` to a bounded queue, and waits while the queue is full. Only a tick of
-    /// the event loop empties the queue. The waiting function blocks the event loop, so that tick never comes.
-    pub(in crate::node) async fn planted_wait_for_login_queue(
-        &self,
-        effects: &[AppliedEntryEffects],
-    ) {
-        if planted(Bug::TokenKeeperLockCycle) {
-            let writes = effects.iter().flat_map(|effects| &effects.writes);
-            let is_login = |write: &&StoreWrite| matches!(write, StoreWrite::Token(_, Some(token)) if token.refresh_count == 0);
-            self.planted_login_queue
-                .put(writes.filter(is_login).count())
-                .await;
         }
     }
 
@@ -128,7 +100,6 @@ impl TokenLifetimeManager {
         barriers: &mut ReadIndexBatcher,
     ) -> impl Iterator<Item = Proposal> + use<> {
         let now = self.clock.mono();
-        self.planted_login_queue.drain();
         self.shared
             .ages
             .confirm(&self.shared.last_barrier, state.meta().applied_index);
@@ -197,7 +168,7 @@ impl TokenLifetimeManager {
         };
         let due = state.tokens_refreshed_until(ages.older_than(age));
         let due: Vec<_> = due.take(TOKENS_PER_EXPIRY_MAX).collect();
-        if due.is_empty() || planted(Bug::TokenLifetimeB) {
+        if due.is_empty() {
             return None;
         }
         let (pending, proposal) = self.proposer.begin(Op::TokenExpire(due));

@@ -1,7 +1,6 @@
 //! Collects the tokens that requests to this member have used. Request handlers add tokens and the event loop drains
 //! them, without waiting for each other.
 
-use crate::planted::{Bug, planted};
 use crate::state::SimpleTokenId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -54,9 +53,6 @@ impl RecentlyUsedTokens {
         if uses.last.len() > 2 * uses.pruned_len {
             uses.last.retain(|key, _| exists(key));
             uses.pruned_len = uses.last.len();
-        }
-        if planted(Bug::TokenLifetimeG) && !uses.since_last_tick.is_empty() {
-            uses.since_last_tick = uses.last.keys().copied().collect();
         }
         std::mem::take(&mut uses.since_last_tick)
     }

@@ -7,7 +7,6 @@ mod changed_semantics;
 pub(in crate::node) mod handshake;
 pub(in crate::node) mod keeper;
 
-use crate::planted::{Bug, planted};
 use crate::state::{Command, MaintenanceRole, Op, State, Version};
 use crate::wire::entry::{self, EntryDecodeError};
 use crate::wire::entry_version;
@@ -49,7 +48,7 @@ pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Byte
 /// Returns whether a log entry must be rejected because the cluster version is too low for it. `needed` is the lowest
 /// cluster version that the entry requires, and `state` holds the current cluster version.
 pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bool {
-    needed > state.version() && !planted(Bug::NewerEntryTooEarly)
+    needed > state.version()
 }
 
 /// Returns whether a member with this `version` emulates an early Gatehouse release. This is true only for the oldest

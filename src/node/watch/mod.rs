@@ -258,7 +258,7 @@ impl WatchRegistry {
                 }
             }
             assert!(
-                !cfg!(simulated) || planted(Bug::WatchOutlivesStream) || {
+                !cfg!(simulated) || {
                     let mut found = Vec::new();
                     self.by_range.find(&record.key, &mut found);
                     found
@@ -284,12 +284,8 @@ impl WatchRegistry {
         let newest = stream.newest_shared.as_ref();
         let shared = newest.and_then(|(newest, size)| (*newest == at).then(|| size.upgrade())?);
         // The limit of a stream only keeps room for the others.
-        let is_plentiful = self.queued_bytes < tuning::watch_member_bytes() / 2
-            && !planted(Bug::LoneUserRejectedG);
-        let has_room = is_plentiful
-            || stream.queued_bytes < limit
-            || shared.is_some()
-            || planted(Bug::WatchQueuesUnlimited);
+        let is_plentiful = self.queued_bytes < tuning::watch_member_bytes() / 2;
+        let has_room = is_plentiful || stream.queued_bytes < limit || shared.is_some();
         let before = watch.queue.bytes();
         if watch.queue.push(at, record, has_room) {
             let mut added = watch.queue.bytes().saturating_sub(before);
@@ -300,12 +296,11 @@ impl WatchRegistry {
                     || shared.is_some()
                     || stream.queued_bytes < tuning::watch_reserved_bytes()
                     || stream.queued_bytes < tuning::watch_stream_bytes()
-                        && self.queued_bytes < tuning::watch_member_bytes()
-                    || planted(Bug::WatchQueuesUnlimited),
+                        && self.queued_bytes < tuning::watch_member_bytes(),
                 "beyond its reserve, a stream may grow only within its own and the member's limit"
             );
             let bytes = record.key.len() + record.value.len();
-            if added > 0 && bytes >= SHARED_BYTES_MIN && !planted(Bug::LoneUserRejectedE) {
+            if added > 0 && bytes >= SHARED_BYTES_MIN {
                 added -= shared.as_deref().unwrap_or(&0);
                 let size = shared.unwrap_or_else(|| Arc::new(bytes));
                 stream.newest_shared = Some((at, Arc::downgrade(&size)));
@@ -363,9 +358,7 @@ impl WatchRegistry {
         if rechecks {
             self.cancel_unauthorised_watches(before, state, seen);
         }
-        let hides_auth_changes = rechecks
-            && state.auth_revision() != before.auth_revision()
-            && !planted(Bug::WatchSurvivesSnapshot);
+        let hides_auth_changes = rechecks && state.auth_revision() != before.auth_revision();
         for (number, watch) in &mut self.watches {
             if let Some(stream) = self.streams.get(&watch.stream)
                 && hides_auth_changes
@@ -587,9 +580,6 @@ impl Drop for WatchStream {
     fn drop(&mut self) {
         let mut registry = self.watches.lock();
         let stream = registry.streams.remove(&self.id);
-        if planted(Bug::WatchOutlivesStream) {
-            return;
-        }
         for number in stream.into_iter().flat_map(|stream| stream.watches) {
             registry.close(number);
         }

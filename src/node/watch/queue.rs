@@ -2,7 +2,6 @@
 //! records the revision from which the watch must read the missed changes from the store.
 
 use crate::node::ReadView;
-use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use crate::tuning;
 use std::collections::{BTreeSet, VecDeque};
@@ -82,9 +81,6 @@ impl WatchQueue {
             "changes must be queued in order"
         );
         let full = self.changes.len() >= tuning::watch_queue_changes();
-        if full && planted(Bug::WatchEventStarved) {
-            return false;
-        }
         if !has_room || full {
             self.fall_behind(at.main);
         } else {
@@ -101,10 +97,7 @@ impl WatchQueue {
     /// Marks the watch as lagging, so that it reads its changes from the store. Reading starts at `revision`, or at the
     /// watch's start revision if that is later.
     pub(super) fn fall_behind(&mut self, revision: i64) {
-        let revision = match planted(Bug::WatchGoesBack) && self.changes.is_empty() {
-            true => revision,
-            false => revision.max(self.from),
-        };
+        let revision = revision.max(self.from);
         if self.behind.is_none() && !self.is_reading_store {
             // The changes of one revision must be delivered together.
             self.drop_from(revision);

@@ -13,7 +13,6 @@ use super::router::RequestRouter;
 use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
 use super::{HyperTimer, Keepalive, Listener, RedundantFlushSkippingStream, ServerTls};
-use crate::planted::{Bug, planted};
 use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use crate::preemption;
@@ -365,10 +364,7 @@ fn http2_builder(
         .timer(HyperTimer)
         // gRPC needs no date. The router adds it if a request names no gRPC service.
         .auto_date_header(false)
-        .max_concurrent_streams(match planted(Bug::LoneUserRejectedF) {
-            true => MAX_CONCURRENT_STREAMS,
-            false => options.calls_max,
-        })
+        .max_concurrent_streams(options.calls_max)
         .max_pending_accept_reset_streams(options.calls_max as usize)
         .initial_stream_window_size(options.window_bytes)
         .initial_connection_window_size(options.window_bytes.saturating_mul(WINDOWS_PER_CONNECTION))

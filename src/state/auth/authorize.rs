@@ -2,9 +2,6 @@
 //! the caller is anonymous, whether the credential is invalid, whether the auth revision is stale (only for key-value
 //! requests with a JWT), and finally the permission itself. The result depends only on the replicated state and the log
 //! entry.
-//!
-//! Real builds contain no planted bugs. `planted` and `any_planted` are constant `false` there, so a reader can skip the
-//! `if` that opens some functions, and the faulty checks at the end of the file.
 
 use super::super::command::{
     Caller, CallerIdentity, Credential, DeleteRange, KeyAndRangeEnd, Put, Range, Txn, TxnOp,
@@ -17,7 +14,6 @@ use super::super::outcome::ApplyError;
 use super::AuthStore;
 use super::permission_cache::UserPermissions;
 use super::range_set::RangeSet;
-use crate::planted::{Bug, any_planted, planted};
 use bytes::Bytes;
 
 /// The keys that a caller may read and write.
@@ -60,9 +56,6 @@ impl AuthStore {
         let UserOrExemptCaller::User(user) = self.subject(caller)? else {
             return Ok(());
         };
-        if planted(Bug::MaintenanceRoleB) && self.planted_holds_any_maintenance_role(user) {
-            return Ok(());
-        }
         self.check_root(user)
     }
 
@@ -86,15 +79,7 @@ impl AuthStore {
     }
 
     fn holds_active(&self, user: &UserName, role: MaintenanceRole) -> bool {
-        if planted(Bug::MaintenanceRoleA) {
-            return self.planted_holds_any_maintenance_role(user);
-        }
         self.maintenance_roles.contains(role) && self.holds_role_named(user, role)
-    }
-
-    fn planted_holds_any_maintenance_role(&self, user: &UserName) -> bool {
-        let mut roles = MaintenanceRole::ALL.into_iter();
-        roles.any(|role| self.holds_role_named(user, role))
     }
 
     /// Checks that the caller is an admin or the user `name`.
@@ -264,9 +249,6 @@ impl AuthStore {
     /// A client certificate always counts as valid, even if the user does not exist. The reason is that only the
     /// certificate's issuer can revoke it.
     fn is_credential_valid(&self, name: &UserName, credential: &Credential) -> bool {
-        if planted(Bug::AuthRevisionIgnoredA) {
-            return true;
-        }
         let epoch = self.users.get(name).map(|user| self.epoch(user));
         match credential {
             Credential::SimpleToken(key, resolved_epoch) => {
@@ -298,9 +280,6 @@ impl AuthStore {
 /// - A simple token needs no revision, because the replicated state records whether the token is valid and what its
 ///   user may do. An unrelated auth change therefore need not invalidate the token.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
-    if planted(Bug::StaleStampRefused) || planted(Bug::AuthRevisionIgnoredB) {
-        return planted_claim(caller);
-    }
     let CallerIdentity::User(_, Credential::Jwt(claim)) = &caller.identity else {
         return None;
     };
@@ -341,9 +320,6 @@ impl KeyAccess<'_> {
     /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
     /// the previous value, the caller also needs read permission on the key.
     pub(in crate::state) fn put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
-        if planted(Bug::PrevKvUnguardedA) && put.lease != 0 {
-            return self.planted_put(put, leases);
-        }
         let key = KeyAndRangeEnd::single(&put.key);
         self.write(&key)?;
         // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
@@ -360,9 +336,6 @@ impl KeyAccess<'_> {
     /// Checks that the caller may execute `delete`. The caller needs write permission on the range. If the request asks
     /// for the deleted key-value pairs, the caller also needs read permission on the range.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
-        if planted(Bug::PrevKvUnguardedB) && delete.prev_kv {
-            return self.planted_delete_range(delete);
-        }
         self.write(&delete.range)?;
         if delete.prev_kv {
             self.read(&delete.range)?;
@@ -374,9 +347,6 @@ impl KeyAccess<'_> {
     /// nested transactions. Checking only the branch that would run would reveal the result of the comparisons to an
     /// unauthorised caller.
     pub(in crate::state) fn txn(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
-        if any_planted() {
-            return self.planted_txn(txn, leases, false);
-        }
         for compare in &txn.compares {
             self.read(&compare.range)?;
         }
@@ -425,60 +395,6 @@ impl KeyAccess<'_> {
             KeyAccess::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
             KeyAccess::Limited(_) | KeyAccess::Nothing => Err(ApplyError::PermissionDenied),
         }
-    }
-}
-
-/// The faulty checks of planted bugs.
-impl KeyAccess<'_> {
-    fn planted_put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
-        self.write(&KeyAndRangeEnd::single(&put.key))?;
-        self.write_attached(leases, put.lease)
-    }
-
-    fn planted_delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
-        self.write(&delete.range)?;
-        self.read(&KeyAndRangeEnd::single(&delete.range.key))
-    }
-
-    fn planted_txn(
-        &self,
-        txn: &Txn,
-        leases: &LeaseTable,
-        is_nested: bool,
-    ) -> Result<(), ApplyError> {
-        let skips = |bug| is_nested && planted(bug);
-        if skips(Bug::NestedTxnUncheckedA) {
-            return Ok(());
-        }
-        for compare in &txn.compares {
-            if planted(Bug::RequestOptionsB) {
-                self.read(&KeyAndRangeEnd::single(&compare.range.key))?;
-            } else if !skips(Bug::NestedTxnUncheckedC) {
-                self.read(&compare.range)?;
-            }
-        }
-        let failure = txn
-            .failure
-            .iter()
-            .filter(|_| !skips(Bug::NestedTxnUncheckedB));
-        txn.success
-            .iter()
-            .chain(failure)
-            .try_for_each(|op| match op {
-                TxnOp::Txn(nested) => self.planted_txn(nested, leases, true),
-                TxnOp::Range(_) | TxnOp::Put(_) | TxnOp::DeleteRange(_) => {
-                    self.branch(std::slice::from_ref(op), leases)
-                }
-            })
-    }
-}
-
-fn planted_claim(caller: &Caller) -> Option<u64> {
-    match &caller.identity {
-        _ if planted(Bug::AuthRevisionIgnoredB) => None,
-        CallerIdentity::User(_, Credential::Jwt(claim)) => Some(caller.auth_revision.min(*claim)),
-        CallerIdentity::User(..) => Some(caller.auth_revision),
-        CallerIdentity::Anonymous | CallerIdentity::Internal => None,
     }
 }
 

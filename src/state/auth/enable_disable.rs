@@ -5,7 +5,6 @@ use super::super::incarnation;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
-use crate::planted::{Bug, planted};
 
 impl AuthStore {
     pub(in crate::state) fn enabled(&self) -> bool {
@@ -54,13 +53,6 @@ impl AuthStore {
         }
         self.enabled = false;
         self.epoch_floor = self.bump_revision(effects);
-        if planted(Bug::DisableKeepsTokensA) {
-            let users: Vec<UserName> = self.users.keys().cloned().collect();
-            for user in users {
-                self.planted_keep_tokens(&user, self.epoch_floor, effects);
-            }
-            return;
-        }
         let dropped = self.tokens.clear();
         effects
             .writes

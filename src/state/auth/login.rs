@@ -42,7 +42,7 @@ impl AuthStore {
             prefix_hash,
             limits,
         } = login;
-        if !self.enabled && !planted(Bug::DisableKeepsTokensB) {
+        if !self.enabled {
             return Err(ApplyError::AuthNotEnabled);
         }
         let user = self.users.get(&name).ok_or(ApplyError::AuthFailed)?;

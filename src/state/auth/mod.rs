@@ -90,10 +90,7 @@ impl AuthStore {
             epoch_floor: meta.epoch_floor,
             users: users.into_iter().collect(),
             roles: role::roles_from_rows(roles),
-            maintenance_roles: match planted(Bug::MaintenanceRoleE) {
-                true => MaintenanceRoleSet::default(),
-                false => meta.maintenance_roles,
-            },
+            maintenance_roles: meta.maintenance_roles,
             tokens: TokenTable::restore(if planted(Bug::TokenTableVolatile) {
                 BTreeMap::new()
             } else {
@@ -119,18 +116,6 @@ impl AuthStore {
 
     pub(super) fn has_outdated_permissions(&self) -> bool {
         self.permissions != self.rebuilt_permissions()
-    }
-
-    /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the auth store. Each
-    /// user who also exists in `before` gets the cached permissions that the user had there.
-    pub(super) fn planted_keep_stale_permissions(&mut self, before: &AuthStore) {
-        self.permissions.planted_keep_stale(&before.permissions);
-    }
-
-    /// Implements a planted bug: clears the cached key permissions of every user. Users with the role `root` keep full
-    /// access.
-    pub(super) fn planted_clear_permissions(&mut self) {
-        self.permissions.planted_clear();
     }
 
     pub(super) fn has_users(&self) -> bool {

@@ -4,7 +4,6 @@
 
 use super::super::command::{KeyAndRangeEnd, Op, PermissionKind};
 use super::super::key_range::KeyUpperBound;
-use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::record::UserRecord;
 use super::range_set::RangeSet;
@@ -97,9 +96,7 @@ impl PermissionCache {
         roles: &OrdMap<RoleName, Role>,
     ) {
         for role in before.into_iter().flat_map(|before| &before.roles) {
-            if !(planted(Bug::MaintenanceRoleC) && MaintenanceRole::named(role).is_some()) {
-                self.remove_holder(name, role);
-            }
+            self.remove_holder(name, role);
         }
         let Some(user) = user else {
             self.by_user.remove(name);
@@ -131,30 +128,6 @@ impl PermissionCache {
         }
     }
 
-    /// Implements a planted bug that imitates a cache which is never invalidated. `before` is an earlier copy of the
-    /// cache. Each user who also exists in `before` gets the outdated permissions that the user had there.
-    pub(super) fn planted_keep_stale(&mut self, before: &PermissionCache) {
-        for (name, permissions) in &before.by_user {
-            if let Some(known) = self.by_user.get_mut(name) {
-                *known = permissions.clone();
-            }
-        }
-    }
-
-    /// Implements a planted bug: removes the cached key permissions of every user, as if the cache had never been
-    /// filled. Users with the role `root` keep full access.
-    pub(super) fn planted_clear(&mut self) {
-        let names: Vec<UserName> = self.by_user.keys().cloned().collect();
-        for name in names {
-            let root = self.by_user[&name].root;
-            let nothing = UserPermissions {
-                root,
-                ..UserPermissions::default()
-            };
-            self.by_user.insert(name, nothing);
-        }
-    }
-
     /// Removes the user `name` from the set of users that hold `role`. The cached permissions of that user are not
     /// changed.
     pub(super) fn remove_holder(&mut self, name: &UserName, role: &RoleName) {
@@ -172,19 +145,10 @@ impl PermissionCache {
 impl UserPermissions {
     fn grant(&mut self, range: &KeyAndRangeEnd, kind: PermissionKind) {
         // An imported image may contain ranges that a grant would reject. As in etcd, they grant nothing.
-        let Some(mut interval) = range.granted_interval() else {
+        let Some(interval) = range.granted_interval() else {
             return;
         };
-        if planted(Bug::RangeMergeEdgesA) && !range.is_single() {
-            interval = interval.planted_include_end();
-        }
         if planted(Bug::RangeMergeEdgesD) && interval.end == KeyUpperBound::Open {
-            return;
-        }
-        if planted(Bug::RangeMergeEdgesC)
-            && range.is_single()
-            && (self.read.planted_touches(&interval) || self.write.planted_touches(&interval))
-        {
             return;
         }
         match kind {

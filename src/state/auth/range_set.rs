@@ -2,7 +2,6 @@
 //! Insertion merges neighbours, so a single lookup tells whether a request is covered, even by grants of different
 //! roles. There is no removal: another grant may still cover a revoked range, so the set is rebuilt instead.
 
-use crate::planted::{Bug, planted};
 use crate::state::key_range::{KeyRange, KeyUpperBound};
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -75,9 +74,6 @@ impl RangeSet {
         if range.is_empty() {
             return self.covers(&KeyRange::single(&range.start));
         }
-        if planted(Bug::RangeMergeEdgesB) {
-            return self.planted_covers_ends(range);
-        }
         // Only the last interval that starts at or before the range can cover it, because a gap separates it from the
         // next one. If that interval ends before the range starts, it also fails the comparison of the ends.
         self.intervals
@@ -89,29 +85,6 @@ impl RangeSet {
     pub(super) fn end_of_interval_with(&self, key: &Bytes) -> Option<&KeyUpperBound> {
         let (_, end) = self.intervals.get_prev(&IntervalStartKey::new(key))?;
         end.is_above(key).then_some(end)
-    }
-}
-
-/// Helpers that only planted bugs use.
-impl RangeSet {
-    /// Used only by a planted bug. Returns whether any interval of the set overlaps `range` or is adjacent to it.
-    pub(super) fn planted_touches(&self, range: &KeyRange) -> bool {
-        let start = IntervalStartKey::new(&range.start);
-        let before = self.intervals.get_prev(&start);
-        let after = self.intervals.get_next(&start);
-        before.is_some_and(|(_, end)| end.reaches(&range.start))
-            || after.is_some_and(|(start, _)| range.end.reaches(&start.key))
-    }
-
-    /// Implements a planted bug: checks only that the set contains the start and the end of `range`. A gap between the
-    /// two is wrongly ignored.
-    fn planted_covers_ends(&self, range: &KeyRange) -> bool {
-        let starts = self
-            .intervals
-            .get_prev(&IntervalStartKey::new(&range.start));
-        let mut ends = self.intervals.iter();
-        starts.is_some_and(|(_, end)| end.is_above(&range.start))
-            && ends.any(|(start, end)| range.end.is_above(&start.key) && *end >= range.end)
     }
 }
 

@@ -60,9 +60,6 @@ impl AuthStore {
         self.bump_revision(effects);
         if let Some(role) = MaintenanceRole::named(&name) {
             self.maintenance_roles.remove(role);
-            if planted(Bug::MaintenanceRoleF) {
-                self.maintenance_roles.insert(role);
-            }
         }
         for holder in self.permissions.holders(&name) {
             let mut user = self
@@ -73,13 +70,7 @@ impl AuthStore {
             if !planted(Bug::RoleDeleteKeepsMembership) {
                 user.roles.remove(&name);
             }
-            if planted(Bug::RoleDeleteKeepsCache) {
-                self.permissions.remove_holder(&holder, &name);
-                self.users.insert(holder.clone(), user.clone());
-                effects.writes.push(StoreWrite::User(holder, Some(user)));
-            } else {
-                self.set_user(holder, Some(user), effects);
-            }
+            self.set_user(holder, Some(user), effects);
         }
         write_rows(role.removal(&name), effects);
         Ok(())

@@ -6,7 +6,6 @@ use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
 use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
-use crate::planted::{Bug, planted};
 
 impl AuthStore {
     pub(in crate::state) fn has_simple_tokens(&self) -> bool {
@@ -42,7 +41,7 @@ impl AuthStore {
                 .tokens
                 .get(key)
                 .is_some_and(|token| token.refresh_count == *proposed_count);
-            if unused || planted(Bug::TokenLifetimeA) {
+            if unused {
                 self.drop_token(key, effects);
             }
         }
@@ -83,11 +82,7 @@ impl AuthStore {
             return Err(ApplyError::TooManyTokens);
         }
         for _ in 0..excess {
-            let victim = if planted(Bug::TokenLifetimeC) {
-                self.tokens.planted_newest_of(user)
-            } else {
-                self.tokens.longest_unused_of(user)
-            };
+            let victim = self.tokens.longest_unused_of(user);
             self.drop_token(
                 &victim.expect("a user who is over the token limit has a token to evict"),
                 effects,
@@ -106,14 +101,12 @@ impl AuthStore {
 #[cfg(simulated)]
 #[cfg(test)]
 mod tests {
-    use crate::planted::{Bug, plant};
     use crate::state::tests::memory_store::apply_as_cluster as apply;
     use crate::state::*;
 
     /// Returns a state with auth enabled and one user with three tokens, issued at log indices 1 to 3. The per-user
     /// limit is three.
-    fn three_tokens(bug: Option<Bug>) -> State {
-        plant(bug);
+    fn three_tokens() -> State {
         let user = UserRecord {
             password: PasswordHash("hash".into()),
             ..UserRecord::default()
@@ -154,34 +147,17 @@ mod tests {
         }
     }
 
-    /// Runs a token scenario with `bug` planted, and returns the tokens that remain. Each token is identified by the
-    /// log index at which it was issued.
-    ///
-    /// The scenario starts with a user who has three tokens, which is the per-user limit. It refreshes the first token.
-    /// It then applies an expiry of that token that was proposed before the refresh. Finally, the user logs in once
-    /// more.
-    fn surviving_tokens(bug: Option<Bug>) -> Vec<u64> {
-        let mut state = three_tokens(bug);
-        apply(&mut state, Op::TokenRefresh(vec![key(1)])).unwrap();
-        apply(&mut state, Op::TokenExpire(vec![(key(1), 0)])).unwrap();
-        login(&mut state);
-        plant(None);
-        state.image().tokens.keys().map(|key| key.index).collect()
-    }
-
     #[test]
     fn refreshing_a_token_protects_it_from_expiry_and_eviction() {
-        assert_eq!(surviving_tokens(None), [1, 3, 6]);
-    }
-
-    #[test]
-    fn planted_bug_lets_an_outdated_expiry_proposal_delete_a_refreshed_token() {
-        assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeA)), [2, 3, 6]);
-    }
-
-    #[test]
-    fn planted_bug_makes_a_login_evict_the_most_recently_used_token() {
-        // The refreshed token is the most recently used one.
-        assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeC)), [2, 3, 6]);
+        let mut state = three_tokens();
+        apply(&mut state, Op::TokenRefresh(vec![key(1)])).unwrap();
+        // This expiry was proposed before the refresh.
+        apply(&mut state, Op::TokenExpire(vec![(key(1), 0)])).unwrap();
+        login(&mut state);
+        let tokens = state.image().tokens;
+        assert_eq!(
+            Vec::from_iter(tokens.keys().map(|key| key.index)),
+            [1, 3, 6]
+        );
     }
 }

@@ -67,12 +67,6 @@ impl TokenTable {
         Some(self.by_user.get(user)?.get_min()?.1)
     }
 
-    /// Implements a planted bug: returns the most recently refreshed token of `user`. The bug evicts this token when it
-    /// should evict the least recently refreshed one.
-    pub(super) fn planted_newest_of(&self, user: &UserName) -> Option<SimpleTokenId> {
-        Some(self.by_user.get(user)?.get_max()?.1)
-    }
-
     /// Adds a token under the id `key`. The id must be new, which is guaranteed because it contains the log index of
     /// the login.
     pub(super) fn insert(&mut self, key: SimpleTokenId, record: TokenRecord) {
@@ -127,27 +121,6 @@ impl TokenTable {
             self.by_key.remove(&order_key.1);
         }
         order_keys.into_iter().map(|(_, key)| key).collect()
-    }
-
-    /// Implements a planted bug: keeps the tokens of `user` valid when they should be revoked. Returns the updated
-    /// token records.
-    ///
-    /// Each token stores its user's credential epoch, a number that a password change advances. A token with an old
-    /// epoch is invalid. This function therefore writes the new `epoch` into each token.
-    pub(super) fn planted_move_to_epoch(
-        &mut self,
-        user: &UserName,
-        epoch: u64,
-    ) -> Vec<(SimpleTokenId, TokenRecord)> {
-        let order_keys = self.by_user.get(user).into_iter().flatten();
-        let mut rebound = Vec::new();
-        for (_, key) in order_keys {
-            if let Some(record) = self.by_key.get_mut(key) {
-                record.epoch = epoch;
-                rebound.push((*key, record.clone()));
-            }
-        }
-        rebound
     }
 
     /// Removes all tokens and returns their ids in login order.

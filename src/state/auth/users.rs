@@ -42,9 +42,6 @@ impl AuthStore {
             created_revision: self.bump_revision(effects),
             ..UserRecord::default()
         };
-        if planted(Bug::CredentialChangeKeepsTokensB) {
-            self.planted_keep_tokens(&name, user.created_revision, effects);
-        }
         self.set_user(name, Some(user), effects);
         Ok(())
     }
@@ -64,9 +61,7 @@ impl AuthStore {
         }
         self.user(&name)?;
         self.bump_revision(effects);
-        if !planted(Bug::CredentialChangeKeepsTokensB) {
-            self.drop_tokens(&name, effects);
-        }
+        self.drop_tokens(&name, effects);
         self.set_user(name, None, effects);
         Ok(())
     }
@@ -94,11 +89,7 @@ impl AuthStore {
             user.password = password;
         }
         user.password_revision = self.bump_revision(effects);
-        if planted(Bug::CredentialChangeKeepsTokensA) {
-            self.planted_keep_tokens(&name, user.password_revision, effects);
-        } else {
-            self.drop_tokens(&name, effects);
-        }
+        self.drop_tokens(&name, effects);
         self.set_user(name, Some(user), effects);
         Ok(())
     }
@@ -153,22 +144,6 @@ impl AuthStore {
     /// Looks up a user, or fails with `UserNotFound`.
     pub(super) fn user(&self, name: &UserName) -> Result<&UserRecord, ApplyError> {
         self.users.get(name).ok_or(ApplyError::UserNotFound)
-    }
-
-    /// Implements a planted bug: keeps a user's tokens valid when they should be revoked.
-    ///
-    /// Each token stores its user's credential epoch, a number that a password change advances. A token with an old
-    /// epoch is invalid. This function therefore writes the new `epoch` into each token.
-    pub(super) fn planted_keep_tokens(
-        &mut self,
-        name: &UserName,
-        epoch: u64,
-        effects: &mut ApplyEffects,
-    ) {
-        let kept = self.tokens.planted_move_to_epoch(name, epoch).into_iter();
-        effects
-            .writes
-            .extend(kept.map(|(key, record)| StoreWrite::Token(key, Some(record))));
     }
 
     fn drop_tokens(&mut self, name: &UserName, effects: &mut ApplyEffects) {

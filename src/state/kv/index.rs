@@ -8,7 +8,6 @@ use super::super::revision_skip::{RevisionSkips, skip_end};
 use super::bulk_deleted::BulkDeletedVersions;
 use super::tree::KeyTree;
 use super::version::{KeyVersion, LatestKeyVersion, LiveKeyMetadata, SupersededKeyVersion};
-use crate::planted::{Bug, planted};
 use crate::tuning;
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -250,9 +249,8 @@ impl KvIndex {
         revision: i64,
         last: i64,
     ) -> Vec<KvRevision> {
-        let replaced = revision + i64::from(planted(Bug::CompactionTooFar));
         let is_obsolete = |at: &KvRevision, old: &SupersededKeyVersion| {
-            at.main <= last && (old.until <= replaced || old.version.tombstone)
+            at.main <= last && (old.until <= revision || old.version.tombstone)
         };
         let older = self
             .older

@@ -13,7 +13,6 @@ use super::compare::all_hold;
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{check_revision, read_range};
 use super::writer::KvWriter;
-use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -84,7 +83,6 @@ pub(in crate::state) fn write_txn(
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, KvReadRejectionOrFailure> {
-    let txn = planted_ignore_compaction(txn, kv);
     let plan = ChosenTxnBranch::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
@@ -97,21 +95,6 @@ pub(in crate::state) fn write_txn(
     writer.finish();
     effects.txn_digest = digest;
     Ok(response)
-}
-
-/// Implements the planted bug [`Bug::CompactedReadInTxn`]. If the bug is enabled, each read in `txn` at a compacted
-/// revision is changed to read at the oldest remaining revision. Such a read then succeeds although it should fail.
-fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
-    if planted(Bug::CompactedReadInTxn) {
-        for op in txn.success.iter_mut().chain(&mut txn.failure) {
-            if let TxnOp::Range(range) = op
-                && range.revision > 0
-            {
-                range.revision = range.revision.max(kv.compact_revision);
-            }
-        }
-    }
-    txn
 }
 
 /// Runs a read-only transaction.

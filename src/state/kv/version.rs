@@ -1,7 +1,6 @@
 //! Metadata of the versions of a key: everything except the key and the value themselves.
 
 use super::super::record::{KvRecord, KvRevision};
-use crate::planted::{Bug, planted};
 
 /// Metadata of one version of a key that is not a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +99,6 @@ impl SupersededKeyVersion {
     /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
     /// visible to any read or watch. `at` is the revision at which this version was written.
     pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {
-        let replaced = compacted + i64::from(planted(Bug::CompactionTooFar));
-        at.main < compacted && (self.until <= replaced || self.version.tombstone)
+        at.main < compacted && (self.until <= compacted || self.version.tombstone)
     }
 }

@@ -11,7 +11,6 @@ use super::super::values::{KvValueReadError, KvValueSource};
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
 use super::version::LiveKeyMetadata;
-use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -107,7 +106,7 @@ impl<'a> KvWriter<'a> {
             },
             create_revision: previous.map_or(at.main, |meta| meta.create_revision),
             version: previous.map_or(0, |meta| meta.version) + 1,
-            lease: if ignore_lease && !planted(Bug::RequestOptionsA) {
+            lease: if ignore_lease {
                 previous.map_or(0, |meta| meta.lease)
             } else {
                 lease

@@ -2,7 +2,6 @@
 //! written together are stored back to back.
 
 use super::BlobRef;
-use crate::planted::{Bug, planted};
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -70,8 +69,7 @@ impl BlobAllocator {
         let gaps = passed.flat_map(|counts| counts.split(|uses| *uses > 0));
         let gaps = Vec::from_iter(gaps.map(<[u32]>::len));
         let skipped = if from == 0 { 0 } else { skipped } + gaps.iter().sum::<usize>();
-        gaps.iter().all(|gap| *gap as u64 * block_bytes() < len)
-            && (self.skipped == skipped || planted(Bug::FreedBlocksNotReused))
+        gaps.iter().all(|gap| *gap as u64 * block_bytes() < len) && self.skipped == skipped
     }
 
     /// Switches from appending new blobs to filling the gaps in the blob file, if both conditions hold:
@@ -208,9 +206,6 @@ impl BlobAllocator {
                 self.skipped += block - start;
                 start = block + 1;
             }
-        }
-        if planted(Bug::FreedBlocksNotReused) {
-            self.skipped = self.free - (self.ref_counts.len() - start);
         }
         start as u64 * block_bytes()..u64::MAX
     }

@@ -1,7 +1,6 @@
 //! The blobs that one store transaction writes and releases.
 
 use super::{BlobFile, BlobRef};
-use crate::planted::{Bug, planted};
 use crate::tuning;
 use bytes::Bytes;
 use std::io;
@@ -130,7 +129,7 @@ impl BlobChangeSet {
                     .is_none_or(|it| u64::from(it.len) <= self.blobs.unsynced_bytes()),
             "every written blob must count towards the next sync of the store"
         );
-        if durably && !planted(Bug::BlobsUnsynced) {
+        if durably {
             self.blobs.sync()?;
         }
         Ok(())

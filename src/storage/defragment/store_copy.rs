@@ -5,12 +5,10 @@
 //! changes in the meantime is copied again. A background task does that until few changed rows are left. The store's
 //! single writer (the event loop) copies the rest.
 
-use super::table_copy::{CopyableTable, StoreCopyBatch, TABLES};
-use crate::planted::{Bug, planted};
+use super::table_copy::{StoreCopyBatch, TABLES};
 use crate::storage::changed_rows::RowsChangedDuringCopy;
 use crate::storage::panic_guard::{PanicGuard, StoreHealth};
 use crate::storage::snapshot::{copy_staged, count_staged, has_staged_tables};
-use crate::storage::tables::KV;
 use crate::storage::{Storage, StorageError, StoreFile};
 use crate::tuning;
 use redb::{ReadableDatabase as _, StorageBackend};
@@ -170,10 +168,6 @@ impl StoreCopy {
     /// Fails in the same cases as [`StoreCopy::step`].
     pub(crate) fn finish(self) -> Result<(DefragmentedStore, usize), StorageError> {
         let mut keys = take_changed_keys(&self.changed);
-        let is_planted = planted(Bug::DefragmentMissesLastWrites);
-        if is_planted {
-            keys.retain(|(table, _)| TABLES[*table].table_name() != KV.table_name());
-        }
         let has_rounds = matches!(self.stage, StoreCopyStage::CatchingUp { rounds: 1.., .. });
         let old = self.storage.store_file();
         let rows = guard(|| {
@@ -192,7 +186,7 @@ impl StoreCopy {
                         == count_staged(step.to.list_tables()?),
                 "the copy must contain the snapshot that is arriving"
             );
-            for table in TABLES.iter().filter(|_| !is_planted) {
+            for table in TABLES {
                 table.check_row_count(&step)?;
             }
             // An unnecessary commit would make redb grow the file again.

@@ -21,7 +21,6 @@ pub(super) use write_buffer::WriteBuffer;
 use super::StorageError;
 use super::load::DatabaseCommitAndSyncPosition;
 use crate::pb::gatehousepb as pb;
-use crate::planted::{Bug, planted};
 use crate::tuning;
 use mark::MARK_BYTES;
 use prost::Message as _;
@@ -148,9 +147,6 @@ impl Journal {
             mark.store_id == position.store_id && mark.generation > position.generation
         });
         journal.interrupted = later.map(|mark| mark.at).collect();
-        if planted(Bug::JournalReplayMissesLast) {
-            records.pop();
-        }
         // A cleanly closed store already contains its transactions, even the unsynced ones.
         records.retain(|record| record.commit > position.commit);
         Ok((journal, records))
@@ -202,9 +198,7 @@ impl Journal {
         );
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;
-        if !planted(Bug::JournalMarkUnsynced) {
-            self.file.sync_data()?;
-        }
+        self.file.sync_data()?;
         self.marked_at = Some(at);
         Ok(())
     }
@@ -266,9 +260,7 @@ impl Journal {
             "the first record of a generation must leave its marker intact"
         );
         self.file.write(self.end, &buffer)?;
-        if !planted(Bug::JournalUnsynced) {
-            self.file.sync_data()?;
-        }
+        self.file.sync_data()?;
         self.end = end;
         self.records += 1;
         self.newest = record.commit;

@@ -8,7 +8,6 @@
 //! | length | `gatehousepb.JournalRecord`: transaction number, hard state, entries. If the entries of 1 KiB or more add up to 64 KiB, the member first writes and syncs them to `member.blobs`, and the record holds the same references as their rows in `log` |
 
 use crate::pb::gatehousepb as pb;
-use crate::planted::{Bug, planted};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -39,8 +38,7 @@ pub(super) fn record_at(seed: u64, bytes: &[u8], at: u64) -> Option<(pb::Journal
     let (found, rest) = rest.split_first_chunk()?;
     let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
     let body = rest.get(..length.min(RECORD_BYTES_MAX))?;
-    let is_valid = checksum(seed, at, body) == u64::from_be_bytes(*found);
-    if !is_valid && !planted(Bug::JournalTornTailKept) {
+    if checksum(seed, at, body) != u64::from_be_bytes(*found) {
         return None;
     }
     let record = pb::JournalRecord::decode(body).ok()?;

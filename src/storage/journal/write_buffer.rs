@@ -3,7 +3,6 @@
 //! writes applied since the last transaction. The next transaction stores them first. After a crash, the entries are
 //! recovered from the journal and applied again.
 
-use crate::planted::{Bug, planted};
 use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite};
 use crate::storage::blobs::BlobRef;
 use crate::storage::reader::KvTableSnapshot;
@@ -95,7 +94,7 @@ impl WriteBuffer {
                 _ => {}
             }
         }
-        self.bytes == bytes || planted(Bug::DefragmentStoresIndexOnly)
+        self.bytes == bytes
     }
 
     /// Adds `writes`, the changes from one applied log entry, to the buffer. Returns the stored size of their key
@@ -106,10 +105,7 @@ impl WriteBuffer {
             match write {
                 StoreWrite::Kv(at, version) => {
                     self.bytes += version.key.len() + version.value.len();
-                    self.kv_bytes += match planted(Bug::BufferedSizeTooLow) {
-                        true => version.value.len() as u64,
-                        false => size_once_stored(version),
-                    };
+                    self.kv_bytes += size_once_stored(version);
                     self.versions.insert(*at, version.clone());
                 }
                 StoreWrite::KvGone(at) => {

@@ -3,7 +3,6 @@
 //! removes any staged rows, because an interrupted transfer cannot be resumed.
 
 use super::{EncodedSnapshotRow, SnapshotRowKey, SnapshotRowTable};
-use crate::planted::{Bug, planted};
 use crate::state::{PersistedStateRecords, StateMeta};
 use crate::storage::blobs::split;
 use crate::storage::bulk_insert::put_in_order;
@@ -85,9 +84,7 @@ impl TransactionTables<'_> {
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn begin_staging(&mut self) -> Result<(), StorageError> {
-        if !planted(Bug::SnapshotStagingKept) {
-            self.clear_staging()?;
-        }
+        self.clear_staging()?;
         // Opening a table for writing creates it, and the install needs all of them to exist.
         self.health.guard(|| {
             drop(PanicGuard::new(self.transaction.open_table(STATE_STAGED)?));
@@ -230,9 +227,7 @@ impl TransactionTables<'_> {
             ));
         }
         // The next start would reject such a store.
-        if !planted(Bug::UncheckedHistoryA) {
-            check_history(&image)?;
-        }
+        check_history(&image)?;
         self.kv_bytes.set(kv_bytes);
         Ok(image)
     }

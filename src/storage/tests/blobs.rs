@@ -61,9 +61,7 @@ pub(super) fn apply(storage: &Storage, writes: &[StoreWrite], index: u64) {
         commit: index,
         ..HardState::default()
     };
-    storage
-        .buffer_applied_state(Some(meta), &hard_state)
-        .unwrap();
+    storage.buffer_applied_state(meta, &hard_state).unwrap();
 }
 
 pub(super) fn sync(storage: &Storage) {

@@ -339,7 +339,7 @@ fn apply(storage: &Storage, image: PersistedStateRecords, ops: Vec<Op>) -> State
             ..HardState::default()
         };
         storage
-            .buffer_applied_state(Some(state.meta()), &hard_state)
+            .buffer_applied_state(state.meta(), &hard_state)
             .unwrap();
     }
     // A synced transaction flushes the write buffer and makes it durable.

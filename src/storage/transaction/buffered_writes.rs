@@ -117,11 +117,11 @@ impl Storage {
     /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn buffer_applied_state(
         &self,
-        meta: Option<StateMeta>,
+        meta: StateMeta,
         hard_state: &HardState,
     ) -> Result<bool, StorageError> {
         let mut buffer = self.shared.write_buffer();
-        buffer.state = meta.or(buffer.state);
+        buffer.state = Some(meta);
         buffer.hard_state = Some(hard_state.clone());
         let has_room = buffer.has_room();
         drop(buffer);
@@ -142,23 +142,6 @@ impl Storage {
     /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn flush_write_buffer(&self) -> Result<(), StorageError> {
         self.begin(CommitDurability::Deferred)?.commit().map(drop)
-    }
-
-    /// Syncs the applied index to disk without the writes of the applied entries. This is a deliberate bug that the
-    /// simulator can switch on. The writes stay in the in-memory write buffer, and the revision on disk does not
-    /// advance.
-    pub(crate) fn planted_sync_without_writes(&self) -> Result<u64, StorageError> {
-        let mut buffer = self.shared.write_buffer();
-        let (writes, state) = (std::mem::take(&mut buffer.writes), buffer.state);
-        let first = buffer.versions.get_min().map(|(at, _)| at.main);
-        if let (Some(meta), Some(first)) = (&mut buffer.state, first) {
-            meta.kv_revision = first - 1;
-        }
-        drop(buffer);
-        let number = self.begin(CommitDurability::Synced)?.commit()?;
-        self.buffer_writes(&writes);
-        self.shared.write_buffer().state = state;
-        Ok(number)
     }
 
     /// Returns a reader for the current values of keys. It also sees the values that are still in the in-memory write

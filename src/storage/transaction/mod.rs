@@ -18,7 +18,6 @@ use super::tables::{
 use super::version::{encode_version, size_of_version, size_once_stored};
 use super::{StorageError, StoreOpenOrCreateOptions, record};
 use crate::pb::gatehousepb as pb;
-use crate::planted::{Bug, planted};
 use crate::state::{ClusterHistory, HistoryId, StateMeta, StoreWrite, Version};
 use crate::tuning;
 use crate::wire::row_to_bytes;
@@ -345,9 +344,6 @@ impl<'t> TransactionTables<'t> {
             let release = |index: &u64, row: &[u8]| release_entry_blob(self.blobs, *index, row);
             put_in_order(log, rows, release)?;
             let left_over = first.index + entries.len() as u64..=last_index;
-            if planted(Bug::ConflictingTailKept) {
-                return Ok(None);
-            }
             let first_left_over = left_over.clone().next();
             for stale in left_over {
                 self.row_changes.record(LOG, &stale);
@@ -517,9 +513,7 @@ pub(super) fn release_version(
     };
     let blob = split(row).map_or(None, |(blob, _)| blob);
     let removed_bytes = size_of_version(row, blob);
-    if !planted(Bug::StorageMiscountB) {
-        kv_bytes.set(kv_bytes.get().saturating_sub(removed_bytes));
-    }
+    kv_bytes.set(kv_bytes.get().saturating_sub(removed_bytes));
     if let Some(blob) = blob {
         blobs.borrow_mut().free(blob);
     }

@@ -1,5 +1,6 @@
 //! Fuzzing profiles, which select what generated plans test.
 
+use crate::plan::BUG_ENTRIES;
 use gatehouse::planted::Bug;
 
 /// The mix of calls and faults from which plans are generated.
@@ -50,86 +51,24 @@ impl FuzzProfile {
 
     /// Returns the fuzzing profile whose plans are designed to expose the planted bug `bug`.
     pub fn showing(bug: Bug) -> FuzzProfile {
+        let entry = BUG_ENTRIES.iter().find(|entry| entry.name == bug.slug());
+        if let Some(profile) = entry.and_then(|entry| FuzzProfile::named(&entry.profile)) {
+            return profile;
+        }
         match bug {
             // These bugs need a restart, a snapshot, a membership change or data loss on a disk.
             Bug::TokenTableVolatile
-            | Bug::StaleMemberCheckB
-            | Bug::CommitSkipsSync
-            | Bug::ConflictingTailKept
-            | Bug::AuthIndexNotAtomic
-            | Bug::PermCacheStaleAfterSnapshotA
-            | Bug::PermCacheStaleAfterSnapshotB
             | Bug::EnabledFlagLostOnBoot
             | Bug::AuthRevBumpOnBoot
-            | Bug::PermCacheEmptyAfterBoot
-            | Bug::DeniedEntrySkipsIndex
-            | Bug::JournalUnsynced
-            | Bug::BlobsUnsynced
-            | Bug::JournalReplayMissesLast
-            | Bug::JournalTornTailKept
-            | Bug::RefusedChangeReachesRaft
-            | Bug::RemovedLearnerKeepsRunning
             | Bug::ServesWhileStartingA
-            | Bug::ServesWhileStartingB
-            | Bug::WatchGoesBack
-            | Bug::WatchSurvivesSnapshot
-            | Bug::FixedPeerTimeouts
-            | Bug::HeartbeatsBehindAppends
             | Bug::CompactionInOneStep
-            | Bug::DefragmentStoresIndexOnly
-            | Bug::DefragmentMissesLastWrites
-            | Bug::DefragmentBlocksEventLoop
-            | Bug::DefragmentUnboundedLastStep
-            | Bug::DeletionStopsHeartbeats
-            | Bug::DeletionExpiresLeases
-            | Bug::RevisionFromLiveVersions
-            | Bug::SnapshotStagingKept
             | Bug::AuditSyncedAfterStore
-            | Bug::AuditGapUnmarked
-            | Bug::AuditOnlyOwnChanges
-            | Bug::AuditChangesReordered
-            | Bug::AuditRecordsRejectedChange
-            | Bug::AuditSkipsForcedRecovery
-            | Bug::AuditSkipsCancelledCall
-            | Bug::AuditOmitsRequestOptions
-            | Bug::RecoveryDropsLogTail
-            | Bug::RecoveryKeepsTokensA
-            | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
-            // These bugs concern the claims of JWTs, keys that rotate, or an identity provider.
-            Bug::AuthRevisionIgnoredB
-            | Bug::ClaimExpiryIgnored
-            | Bug::ClaimIgnoredWhileOff
-            | Bug::RecoveryKeepsTokensB
-            | Bug::KeyRotationA
-            | Bug::KeyRotationB
-            | Bug::KeyRotationC
-            | Bug::KeyRotationD
-            | Bug::KeyRotationE
-            | Bug::ProviderTokenA
-            | Bug::ProviderTokenB
-            | Bug::ProviderTokenC
-            | Bug::ProviderTokenD
-            | Bug::ProviderTokenE
-            | Bug::ProviderTokenF
-            | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
-            // Every auth change wakes a waiting call, which hides the first bug. The second needs a key sequence.
-            Bug::LockMissesItsTurn | Bug::ProgressRequestForgotten => FuzzProfile::Default,
-            // Only this profile fills the store often.
-            Bug::RepeatedAlarm => FuzzProfile::Default,
-            // Only this profile runs the backup sequence.
-            Bug::RestoreReusesRevisions | Bug::RestoreServesEarly => FuzzProfile::V2,
-            Bug::V2DecidedByReceiver | Bug::V2WatchSkipsHistory | Bug::AuditSkipsV2WatchEnd => {
-                FuzzProfile::V2
+            | Bug::RecoveryKeepsTokensA => FuzzProfile::Disk,
+            Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff | Bug::ProviderTokenE => {
+                FuzzProfile::Jwt
             }
-            Bug::AnonymousWritesProposed
-            | Bug::RenewalsUnlimited
-            | Bug::WatchScanBlocks
-            | Bug::WatchQueuesUnlimited
-            | Bug::UnreadStreamPinsStoreA
-            | Bug::UnreadStreamPinsStoreB
-            | Bug::LimitsNotShared
-            | Bug::LoginsShareOneQueue
-            | Bug::LargeWritesShareOneQueue => FuzzProfile::Greedy,
+            Bug::V2DecidedByReceiver => FuzzProfile::V2,
+            Bug::RenewalsUnlimited => FuzzProfile::Greedy,
             _ if matches!(bug.properties(), ["P30" | "P31" | "P36"]) => FuzzProfile::Mirror,
             _ if bug.properties() == ["P35"] => FuzzProfile::Greedy,
             // Only sequences show these bugs.

@@ -7,6 +7,7 @@
 
 mod all_steps;
 mod audit;
+mod bug_entries;
 mod check;
 mod cost;
 mod etcd;
@@ -33,6 +34,9 @@ mod variation;
 mod write;
 
 pub use audit::AuditLevel;
+pub use bug_entries::{
+    BUG_ENTRIES, BugEntry, ShowingScenario, absent_bugs, check_bug_name, select_bugs,
+};
 pub use check::{MEMBERS_MAX, PlanError};
 pub(crate) use check::{TIME_MS_MAX, TXN_OPS_MAX};
 pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
@@ -55,7 +59,6 @@ pub use step::{
     DEFAULT_SESSION, ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS,
     TokenForgery,
 };
-pub use suggestions::{bug_names, no_such_bug};
 pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation, ScheduledCrash};
 pub use write::text;
 

@@ -3,10 +3,9 @@
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::JepsenOptions;
-use gatehouse::planted::Bug;
 use gatehouse_check::check;
 use gatehouse_judge::record::Header;
-use gatehouse_sim::plan::no_such_bug;
+use gatehouse_sim::plan::check_bug_name;
 use std::io::Write;
 use std::path::PathBuf;
 
@@ -29,8 +28,5 @@ pub(crate) fn execute(
 /// Returns an error if a history's `header` names a planted bug that does not exist. The error consists of the name of
 /// the header field and a message. Returns `None` if the header names a known bug or no bug.
 fn unknown_bug_error(header: &Header) -> Option<(&'static str, String)> {
-    let slug = header.bug.as_deref()?;
-    Bug::named(slug)
-        .is_empty()
-        .then(|| ("bug", no_such_bug(slug)))
+    Some(("bug", check_bug_name(header.bug.as_deref()?).err()?))
 }

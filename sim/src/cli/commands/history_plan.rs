@@ -2,7 +2,7 @@
 
 use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
-use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug, etcd_cache};
+use crate::cli::checked_args::{ValidatedArgs, etcd_cache};
 use crate::cli::etcd;
 use crate::cli::progress::print_stderr;
 use gatehouse_judge::history_file::load_history;
@@ -113,7 +113,7 @@ pub(crate) fn resolve(
         ));
     }
     if let (Some(slug), None) = (&header.bug, &args.bug_name) {
-        args.bugs = bugs_by_slug(slug).map_err(|problem| usage(&problem))?;
+        args.bugs = plan::select_bugs(slug).map_err(|problem| usage(&problem))?;
         args.bug_name = Some(slug.clone());
     }
     args.general |= header.general;

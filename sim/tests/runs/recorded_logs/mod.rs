@@ -8,8 +8,9 @@ mod kinds;
 mod record;
 mod replica;
 
+use crate::bugs::built;
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine as _};
-use gatehouse::planted::{Bug, plant};
+use gatehouse::planted::plant;
 use gatehouse::state::{Command, Version};
 use replica::Replica;
 use std::collections::BTreeSet;
@@ -52,12 +53,16 @@ fn current_cluster_version_has_a_log_with_every_kind_of_entry() {
 #[test]
 fn changed_permission_rule_is_reported_as_needing_a_new_cluster_version() {
     for bug in [
-        Bug::AuthRevisionIgnoredA,
-        Bug::MaintenanceUnguardedB,
-        Bug::NestedTxnUncheckedA,
-        Bug::PrevKvUnguardedA,
-        Bug::RoleDeleteKeepsCache,
+        "check-at-api-layer/a",
+        "root-unprotected",
+        "range-merge-edges/d",
+        "auth-revision-ignored/a",
+        "maintenance-unguarded/b",
+        "nested-txn-unchecked/a",
+        "prev-kv-unguarded/a",
+        "role-delete-keeps-cache",
     ] {
+        let Some(bug) = built(bug) else { continue };
         plant(Some(bug));
         let difference = replay(&file_of(Version::V0_5)).err();
         plant(None);

@@ -9,7 +9,6 @@ use super::json::{Visible, action_name, event, get_result, json_line_response};
 use super::request::{V2HandlerState, decoded_path_suffix, not_allowed};
 use crate::api::service::v2::V2ResponseHeaderValues;
 use crate::api::service::v2::watch::V2Watch;
-use crate::planted::{Bug, planted};
 use crate::state::v2::{
     KeyWrite, V2EventAction, V2KeyOrSubtree, V2WriteConditions, V2WriteMethod as Write,
 };
@@ -160,8 +159,8 @@ impl V2HandlerState {
         };
         let visible = match (may_read_previous, params.refresh) {
             (true, _) => Visible::Everything,
-            (false, true) if !planted(Bug::V2RefreshRevealsValue) => Visible::NoValues,
-            (false, _) => Visible::NewNode,
+            (false, true) => Visible::NoValues,
+            (false, false) => Visible::NewNode,
         };
         let body = match params.no_value && !change.action.is_removal() {
             true => json!({ "action": action_name(change.action) }),
@@ -176,8 +175,7 @@ impl V2HandlerState {
     async fn read(&self, head: &Parts, params: V2KeysParams) -> Result<Response, V2KeysError> {
         let request_context = self.request_context(head);
         if params.wait && !params.quorum {
-            let index = Some(params.wait_index)
-                .filter(|index| *index != 0 && !planted(Bug::V2WatchSkipsHistory));
+            let index = Some(params.wait_index).filter(|index| *index != 0);
             let watch = self
                 .api
                 .v2_watch(&request_context, params.scope, index)

@@ -8,7 +8,6 @@ use crate::audit::AuditedRequestResources;
 use crate::node::{NodeError, ReadView, timeout_at};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
-use crate::planted::{Bug, planted};
 use crate::state::{
     Alarm, AlarmChange, ApplyError, Caller, Command, MemberOp, Op, RpcAuthorisationRequirement,
     State,
@@ -128,15 +127,13 @@ impl Api {
                 break;
             }
             let turn = self.limits.quota_alarm.try_acquire();
-            if !planted(Bug::RepeatedAlarm) {
-                if turn.is_err() {
-                    drop(timeout_at(deadline, self.limits.quota_alarm.acquire()).await);
-                }
-                if is_raised() || Instant::now() >= deadline {
-                    break;
-                } else if turn.is_err() {
-                    continue;
-                }
+            if turn.is_err() {
+                drop(timeout_at(deadline, self.limits.quota_alarm.acquire()).await);
+            }
+            if is_raised() || Instant::now() >= deadline {
+                break;
+            } else if turn.is_err() {
+                continue;
             }
             let bytes = self.node.status().kv_bytes;
             tracing::warn!(
@@ -160,10 +157,7 @@ impl Api {
 
     /// Returns the current state, once this member has freed the space of its compacted versions.
     async fn swept_state(&self, deadline: Instant) -> Result<State, NodeError> {
-        let state = match planted(Bug::StaleAlarmA) {
-            true => self.node.view().state.clone(),
-            false => self.node.linearizable_view(deadline).await?.state.clone(),
-        };
+        let state = self.node.linearizable_view(deadline).await?.state.clone();
         let swept = self.node.await_compaction(state.meta().compact_revision);
         let swept = timeout_at(deadline, swept).await;
         swept.unwrap_or(Err(NodeError::Timeout)).map(|()| state)

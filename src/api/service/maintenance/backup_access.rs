@@ -11,7 +11,6 @@ use crate::audit::CallAuditRecorder;
 use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::preemption;
 use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 use std::pin::pin;
@@ -56,7 +55,6 @@ impl SnapshotRpcResponseStream {
                 biased;
                 error = wait_for_denial(&node, &access, has_token, &call_id, &audit) => error,
                 forwarded = forward(chunks, &sender, &node, &access, idle_min) => match forwarded {
-                    Ok(()) if planted(Bug::LeakB) => std::future::pending().await,
                     Ok(()) => return,
                     Err(reason) => {
                         tracing::warn!("ending a backup, because {reason}");
@@ -107,7 +105,7 @@ async fn forward(
             if idle >= idle_min && growth > size_at_start.max(GROWTH_BYTES_MIN) {
                 return Err("the store has grown too much meanwhile");
             }
-            if idle >= IDLE_TIMEOUT && !planted(Bug::UnreadStreamPinsStoreB) {
+            if idle >= IDLE_TIMEOUT {
                 return Err("its client has stopped reading");
             }
             if let Ok(result) = timeout(GROWTH_POLL_INTERVAL, &mut sent).await {
@@ -156,12 +154,6 @@ pub(super) fn check_running_backup(state: &State, caller: &Caller) -> Result<(),
             caller,
         )
     };
-    if planted(Bug::RunningBackupA) {
-        return Ok(());
-    }
-    if planted(Bug::RunningBackupB) {
-        return check(caller);
-    }
     check(caller).or_else(|error| {
         let renewed = state.revalidate_caller(caller);
         renewed.and_then(|caller| check(&caller)).map_err(|_| error)

@@ -14,7 +14,6 @@ use super::limits;
 use super::stream_access::StreamAccess;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::blocking;
 use crate::state::{ApplyError, RpcAuthorisationRequirement, State, Version};
 use alarm::active_alarms;
@@ -94,18 +93,8 @@ impl Api {
         call: &CallContext,
         gate: RpcAuthorisationRequirement,
     ) -> Result<Arc<ReadView>, ApiError> {
-        if planted(Bug::MaintenanceRoleD)
-            && let Ok(ResolvedCaller { caller, view }) = self.resolve(call, self.node.view()).await
-            && view.state.check_admin(&caller).is_err()
-            && view.state.check_requirement(gate, &caller).is_ok()
-        {
-            self.report_served(call, &view);
-            return Ok(view);
-        }
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
-        if !planted(Bug::MaintenanceUnguardedA) {
-            view.state.check_requirement(gate, &caller)?;
-        }
+        view.state.check_requirement(gate, &caller)?;
         Ok(view)
     }
 
@@ -145,9 +134,6 @@ impl Api {
             .await?,
         );
         self.node.defragment().await?;
-        if planted(Bug::UnansweredMaintenanceA) {
-            std::future::pending::<()>().await;
-        }
         // etcd omits the header in this response.
         Ok(pb::DefragmentResponse { header: None })
     }
@@ -159,9 +145,6 @@ impl Api {
         call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
     ) -> Result<SnapshotRpcResponseStream, ApiError> {
-        if planted(Bug::UnansweredMaintenanceB) {
-            std::future::pending::<()>().await;
-        }
         loop {
             if let Some(chunks) = self.try_snapshot(call).await? {
                 return Ok(chunks);

@@ -148,7 +148,7 @@ impl LockAcquisitionTask {
                 api.propose_until_applied(None, Caller::INTERNAL, Op::LeaseRevoke(lease))
                     .await;
             }
-            (None, Some(entry)) => api.leave_queue(&self.call, &self.caller, &entry).await,
+            (None, Some(entry)) => api.leave_queue(&self.call, &entry).await,
             // It may be unknown whether the key was written. The client can retry with the same lease, or revoke the
             // lease.
             (None, None) => {}
@@ -177,21 +177,15 @@ impl LockAcquisitionTask {
         mut reply: oneshot::Sender<LockAcquisitionReply>,
     ) -> bool {
         let api = &self.api;
-        let mut validity = self.call.token_validity().unwrap_or_default();
-        if planted(Bug::ProviderTokenE) {
-            validity = validity.planted_without_expiry();
-        }
+        let validity = (self.call.token_validity())
+            .filter(|_| !planted(Bug::ProviderTokenE))
+            .unwrap_or_default();
         let invalid_token = || ApiError::from(ApplyError::InvalidAuthToken);
         let waited = match header {
             Some(header) => Ok(header),
             None => tokio::select! {
                 biased;
-                () = reply.closed() => {
-                    if planted(Bug::RepeatedLockIgnoresExpiry) {
-                        api.planted_identity_slot.set(&self.caller);
-                    }
-                    return true;
-                }
+                () = reply.closed() => return true,
                 () = validity.ended() => Err(invalid_token()),
                 error = self.wait_for_denial(entry) => Err(error),
                 // The clock may have jumped past the expiry without waking the branch above.
@@ -240,12 +234,8 @@ impl LockAcquisitionTask {
                     view.state
                         .permit_waiting(&self.caller, &entry.queue_range, &entry.key)?;
                     return match entry.position(&view)? {
-                        LockQueuePosition::After(_) if !planted(Bug::LockForWhoeverWakes) => {
-                            continue;
-                        }
-                        LockQueuePosition::First | LockQueuePosition::After(_) => {
-                            Ok(api.view_header(&view))
-                        }
+                        LockQueuePosition::After(_) => continue,
+                        LockQueuePosition::First => Ok(api.view_header(&view)),
                         LockQueuePosition::Deleted => {
                             Err(LockOrElectionError::SessionExpired.into())
                         }
@@ -283,17 +273,12 @@ impl LockAcquisitionTask {
                     }
                     LockQueuePosition::After(key) if watched.as_ref() == Some(&key) => break,
                     LockQueuePosition::After(key) => {
-                        if !planted(Bug::LockMissesItsTurn) {
-                            watch(&key)?;
-                        }
+                        watch(&key)?;
                         watched = Some(key);
                     }
                 }
             }
             stream.wait().await;
-            if planted(Bug::LockForWhoeverWakes) {
-                return Ok(());
-            }
         }
     }
 

@@ -7,7 +7,6 @@ use super::acquire::LockOrCampaignRequest;
 use super::entry::{created_at, queue_range};
 use crate::pb::etcdserverpb::{RangeRequest, ResponseHeader, range_request};
 use crate::pb::v3electionpb as pb;
-use crate::planted::{Bug, planted};
 use crate::state::{ApplyResponse, DeleteRange, KeyAndRangeEnd, Op, Put, Txn, TxnOp};
 use range_request::{SortOrder, SortTarget};
 use std::sync::Arc;
@@ -115,12 +114,8 @@ impl Api {
         leader: &pb::LeaderKey,
         op: TxnOp,
     ) -> Result<(ResponseHeader, bool), ApiError> {
-        let compares = match planted(Bug::ElectedForEver) {
-            true => Vec::new(),
-            false => vec![created_at(&leader.key, leader.rev)],
-        };
         let txn = Txn {
-            compares,
+            compares: vec![created_at(&leader.key, leader.rev)],
             success: vec![op],
             failure: Vec::new(),
         };

@@ -159,12 +159,7 @@ impl Api {
     ///   its token.
     /// - The deletion is retried until it is applied or rejected.
     /// - The key is kept if a later call with the same lease has written it again.
-    pub(super) async fn leave_queue(
-        &self,
-        call: &CallContext,
-        caller: &Caller,
-        entry: &LockQueueEntry,
-    ) {
+    pub(super) async fn leave_queue(&self, call: &CallContext, entry: &LockQueueEntry) {
         let Some(written) = entry
             .written_revision
             .filter(|_| !planted(Bug::LockKeyStays))
@@ -185,14 +180,8 @@ impl Api {
             success: vec![delete],
             failure: Vec::new(),
         };
-        let caller = match planted(Bug::LockCleanupGivesUp) {
-            true => self.node.view().state.revalidate_caller(caller),
-            false => Ok(Caller::INTERNAL),
-        };
-        if let Ok(caller) = caller {
-            self.propose_until_applied(Some(call), caller, Op::Txn(txn))
-                .await;
-        }
+        self.propose_until_applied(Some(call), Caller::INTERNAL, Op::Txn(txn))
+            .await;
     }
 
     /// Proposes `op` on behalf of `caller`, and retries until it is applied, it is definitely rejected, or the member

@@ -11,7 +11,6 @@ use crate::pb::etcdserverpb::{
 };
 use crate::pb::mvccpb::KeyValue;
 use crate::pb::v3electionpb as pb;
-use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KeyAndRangeEnd};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use std::collections::VecDeque;
@@ -112,9 +111,7 @@ impl ElectionServiceObserveStream {
                 });
             }
             self.header = header.unwrap_or(self.header);
-            if !planted(Bug::ObserverStalls) {
-                self.ready.extend(self.candidates.apply_events(events));
-            }
+            self.ready.extend(self.candidates.apply_events(events));
         }
     }
 }

@@ -23,7 +23,6 @@ use crate::audit::{
 };
 use crate::node::{NodeError, ReadView};
 use crate::observer::ObservedEvent;
-use crate::planted::{Bug, planted};
 use crate::platform::{ClientAddress, ConnectionId, rfc3339};
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2PermissionCheckMode;
@@ -81,7 +80,6 @@ impl Api {
         deadline: Instant,
     ) -> Result<(), NodeError> {
         match self.explicit_staleness() {
-            _ if planted(Bug::MaxStalenessC) => Ok(()),
             Some(bound) => self.node.recent_view(bound, deadline).await.map(drop),
             None if for_keys => self.view_for_keys(deadline).await.map(drop),
             None => Ok(()),
@@ -155,11 +153,7 @@ impl Api {
             }
             V2PermissionCheckMode::Receiver => self.node.view(),
         };
-        let checked = match planted(Bug::V2ReadRevealsPlainKey) {
-            true => &read.view,
-            false => &view,
-        };
-        if read.only_directory && checked.state.v2().is_plain_key(&scope.path) {
+        if read.only_directory && view.state.v2().is_plain_key(&scope.path) {
             context.audit.decided_in(&view.state);
             return Err(V2Rejection::Denied.into());
         }
@@ -334,7 +328,7 @@ impl Api {
         let lacks_identity = is_denied_to_guest(&view, &command);
         drop(view);
         // As in the v3 API, a client without a user must not load the log.
-        if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
+        if lacks_identity {
             let view = self.node.linearizable_view(context.deadline).await?;
             if is_denied_to_guest(&view, &command) {
                 self.v2_report_served(context, &view);

@@ -5,7 +5,6 @@ use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
 use crate::audit::{AuditedRequestResources, CallAuditRecorder, CallOutcome};
 use crate::node::Node;
-use crate::planted::{Bug, planted};
 use crate::platform::WatchChannelReceiver;
 use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{Caller, V2KeyEvent, V2KeyOrSubtree, V2Rejection};
@@ -109,7 +108,6 @@ impl V2Watch {
                         return Some(event.clone());
                     }
                 }
-                None if planted(Bug::V2WatchEndsEarly) => return None,
                 None => self.next = v2.index() + 1,
             }
         }
@@ -117,9 +115,7 @@ impl V2Watch {
 
     /// Writes the watch's second audit record if `error` says that its caller has lost access in `state`.
     fn audit_denial(&self, error: &V2Rejection, state: &State) {
-        if !matches!(error, V2Rejection::Denied | V2Rejection::Again)
-            || planted(Bug::AuditSkipsV2WatchEnd)
-        {
+        if !matches!(error, V2Rejection::Denied | V2Rejection::Again) {
             return;
         }
         self.audit.decided_in(state);

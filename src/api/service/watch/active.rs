@@ -4,7 +4,6 @@ use super::responses::{WatchOptions, WatchResponseWithCancelReason};
 use crate::api::service::owner::Owner;
 use crate::audit::CallAuditRecorder;
 use crate::node::ReadView;
-use crate::planted::{Bug, planted};
 use crate::platform::Share;
 use crate::state::{ApplyError, KeyAndRangeEnd};
 use crate::tuning;
@@ -54,7 +53,6 @@ impl ActiveWatch {
             return sent < last || self.is_at_creation;
         }
         self.is_at_creation
-            && !planted(Bug::WatchResumesTooEarly)
             && (view
                 .state
                 .changes_since(&self.range, sent, tuning::watch_indexed_changes()))

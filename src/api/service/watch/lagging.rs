@@ -4,7 +4,6 @@ use super::responses::{self, event_responses};
 use super::{Api, ApiError, CallContext, LaggingWatch, WatchStreamHandler};
 use crate::api::service::stream_access::wait_for_next_chunk;
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_reads};
 use crate::tuning;
 use futures_util::stream::Stream;
@@ -92,7 +91,7 @@ where
             self.cancel_if_pending(id, &view);
             return Ok(None);
         }
-        let indexed = match lagging.scans_rows || planted(Bug::WatchScanBlocks) {
+        let indexed = match lagging.scans_rows {
             true => None,
             false => view
                 .state

@@ -17,7 +17,6 @@ use super::token_validity::TokenValidity;
 use crate::audit::{AuditedRequestResources, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
 use crate::platform::wait_for_reads;
 use crate::state::{ApplyError, KeyAndRangeEnd};
 use active::ActiveWatch;
@@ -157,10 +156,8 @@ where
             call.audit().discard();
             let view = self.stream.view();
             for watch in self.watches.values() {
-                if !planted(Bug::AuditSkipsStreamEnd) {
-                    watch.audit.decided_in(&view.state);
-                    self.api.audit_end(&watch.audit, Some(&error));
-                }
+                watch.audit.decided_in(&view.state);
+                self.api.audit_end(&watch.audit, Some(&error));
             }
             call.finish(Err(error), || self.api.node.next_request_id())
         })
@@ -204,9 +201,6 @@ where
                 self.handle_update(number, update)?;
             } else if let Some(lagging) = self.lagging.pop_front() {
                 self.take_turn(lagging).await?;
-                if planted(Bug::WatchScanBlocks) {
-                    continue;
-                }
                 wait_for_reads(self.api.node.member_id()).await;
                 // A batch without events never waits for the client, and must not keep other tasks from running.
                 if self.ready.is_empty() && !self.lagging.is_empty() {
@@ -215,9 +209,6 @@ where
             } else if self.progress_wanted && self.send_progress(NO_WATCH) {
                 self.progress_wanted = false;
             } else {
-                // A write to other keys can reach a watch's start revision, and does not wake the stream.
-                let retries_progress =
-                    self.progress_wanted && !planted(Bug::ProgressRequestForgotten);
                 let is_useless = self.has_invalid_token && self.watches.is_empty();
                 tokio::select! {
                     biased;
@@ -230,7 +221,8 @@ where
                     () = sleep(self.next_progress.saturating_duration_since(Instant::now())) => {
                         self.notify_idle_watches();
                     }
-                    () = sleep(self.api.node.config().heartbeat), if retries_progress => {}
+                    // A write to other keys can reach a watch's start revision, and does not wake the stream.
+                    () = sleep(self.api.node.config().heartbeat), if self.progress_wanted => {}
                     () = sleep(self.api.node.config().election), if is_useless => {
                         self.needs_login = Some(ApiError::WatchTokenInvalidated);
                     }
@@ -308,9 +300,7 @@ where
             }
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
             // A progress request on a stream without watches is ignored.
-            Some(RequestUnion::ProgressRequest(_)) => {
-                self.progress_wanted = !self.ids.is_empty() && !planted(Bug::ProgressRequestIgnored)
-            }
+            Some(RequestUnion::ProgressRequest(_)) => self.progress_wanted = !self.ids.is_empty(),
             None => {}
         }
     }
@@ -400,12 +390,8 @@ where
         };
         if let Some(validity) = call.token_validity()
             && self.api.node.config().watch.rechecks
-            && !planted(Bug::KeyRotationE)
         {
-            self.token_validity = match planted(Bug::ProviderTokenD) {
-                true => validity.planted_without_expiry(),
-                false => validity,
-            };
+            self.token_validity = validity;
         }
         self.watches.insert(id, Box::new(watch));
         self.ids.insert(number, id);
@@ -574,11 +560,11 @@ where
                 .get(&id)
                 .is_some_and(|watch| starts_later(watch)),
         };
-        if is_early && !planted(Bug::ProgressBelowStart) {
+        if is_early {
             return false;
         }
         let mut header = self.api.view_header(&self.stream.view());
-        header.revision = revision + i64::from(planted(Bug::RequestOptionsD));
+        header.revision = revision;
         self.ready.push_back(responses::progress(header, id));
         true
     }

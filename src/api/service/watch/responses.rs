@@ -5,7 +5,6 @@ use super::super::error::ApiError;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
-use crate::planted::{Bug, planted};
 use crate::state::{Caller, KeyAndRangeEnd, KvRecord, KvRevision, Range};
 use crate::tuning;
 use crate::wire::response::key_value;
@@ -223,8 +222,7 @@ fn event(
     view: &ReadView,
 ) -> Result<mvccpb::Event, ApiError> {
     let created = !record.tombstone && record.version == 1;
-    let skipped = record.tombstone && planted(Bug::RequestOptionsC);
-    let prev_kv = if prev_kv && !created && !skipped {
+    let prev_kv = if prev_kv && !created {
         previous(at, &record, view)?
     } else {
         None
@@ -242,11 +240,7 @@ fn event(
             mod_revision: at.main,
             version: record.version,
             value: record.value,
-            lease: if planted(Bug::WatchEventLacksLease) {
-                0
-            } else {
-                record.lease
-            },
+            lease: record.lease,
         }),
         prev_kv,
     })

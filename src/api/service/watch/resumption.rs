@@ -1,7 +1,6 @@
 //! Decides when a stream fails, so that its client logs in again and resumes its watches.
 
 use crate::api::service::error::ApiError;
-use crate::planted::{Bug, planted};
 use crate::state::ApplyError;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -33,12 +32,8 @@ impl FailedResumptions {
 /// clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
 pub(super) fn stream_error(reason: &ApplyError) -> Option<ApiError> {
     match reason {
-        ApplyError::UserEmpty if !planted(Bug::AuthEnableCancelsWatch) => {
-            Some(ApiError::WatchNeedsLogin)
-        }
-        ApplyError::InvalidAuthToken if !planted(Bug::InvalidTokenCancelsWatch) => {
-            Some(ApiError::WatchTokenInvalidated)
-        }
+        ApplyError::UserEmpty => Some(ApiError::WatchNeedsLogin),
+        ApplyError::InvalidAuthToken => Some(ApiError::WatchTokenInvalidated),
         _ => None,
     }
 }

@@ -10,7 +10,6 @@
 
 use super::super::protocol_errors;
 use super::hpack::AuthorityEntries;
-use crate::planted::{Bug, planted};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -113,7 +112,7 @@ impl AuthorityFilter {
                     Some(Cow::Borrowed(_)) => self.entries = entries,
                     _ => break,
                 }
-            } else if small_payloads(rest).nth(1).is_some() && !planted(Bug::LoneUserRejectedH) {
+            } else if small_payloads(rest).nth(1).is_some() {
                 let Some(size) = size_unless_joinable(rest) else {
                     break;
                 };

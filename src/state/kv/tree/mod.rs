@@ -8,7 +8,6 @@ mod update;
 mod walk;
 
 use super::version::LatestKeyVersion;
-use crate::planted::{Bug, planted};
 use crate::tuning;
 use keys::ConcatenatedKeys;
 use std::sync::Arc;
@@ -76,10 +75,7 @@ impl SubtreeStats {
         new: &LatestKeyVersion,
         previous: Option<&LatestKeyVersion>,
     ) -> SubtreeStats {
-        let mut previous = previous.map(SubtreeStats::of).unwrap_or_default();
-        if planted(Bug::StorageMiscountD) {
-            previous.tombstones = 0;
-        }
+        let previous = previous.map(SubtreeStats::of).unwrap_or_default();
         let stats = self.combine(SubtreeStats::of(new));
         SubtreeStats {
             live: stats.live - previous.live,

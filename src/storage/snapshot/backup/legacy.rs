@@ -120,10 +120,10 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         }
         self.number += 1;
         self.ended = part.last;
-        match self.check_history(&rows) {
-            Err(error) if !planted(Bug::UncheckedHistoryB) => Err(error),
-            _ => Ok(Some(rows)),
+        if !planted(Bug::UncheckedHistoryB) {
+            self.check_history(&rows)?;
         }
+        Ok(Some(rows))
     }
 
     /// Checks that the key history has no gap up to the end of `rows`. A member would reject such a store.

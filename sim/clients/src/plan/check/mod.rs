@@ -26,9 +26,8 @@ mod waits;
 
 pub use value::PlanError;
 
-use super::suggestions::no_such_bug;
+use super::bug_entries::{check_bug_name, select_bugs};
 use super::{ClientSpec, DelayWindow, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
-use gatehouse::planted::Bug;
 use gatehouse_judge::marks::CoveragePoint;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,10 +72,13 @@ impl Plan {
         self.check_cluster()?;
         self.check_tuning()?;
         if let Some(bug) = &self.bug {
-            check_bug_name("bug", bug)?;
+            select_bugs(bug)
+                .map(drop)
+                .or_else(|problem| invalid("bug", problem))?;
         }
         for (at, shown) in self.shows.iter().enumerate() {
-            check_bug_name(&format!("shows {}, bug", at + 1), &shown.bug)?;
+            check_bug_name(&shown.bug)
+                .or_else(|problem| invalid(format!("shows {}, bug", at + 1), problem))?;
         }
         self.check_greedy()?;
         self.check_mirror()?;
@@ -629,13 +631,6 @@ impl Plan {
         }
         Ok(())
     }
-}
-
-fn check_bug_name(field: &str, bug: &str) -> CheckResult {
-    if Bug::named(bug).is_empty() {
-        return invalid(field, no_such_bug(bug));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

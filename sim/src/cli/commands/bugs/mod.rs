@@ -8,12 +8,12 @@ mod scenario_search;
 use super::run::verdict_word;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::BugsCommandArgs;
-use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
-use gatehouse_sim::plan::scenarios;
+use gatehouse_sim::plan::{absent_bugs, scenarios, select_bugs};
 use row::format_row;
 use std::io::{self, Write};
 
@@ -26,13 +26,26 @@ pub(crate) fn execute(
 ) -> Result<ExitStatus, CommandError> {
     let mut bugs: Vec<Bug> = args.bugs.clone();
     for slug in &bugs_args.slugs {
-        bugs.extend(bugs_by_slug(slug).map_err(CommandError::Usage)?);
+        bugs.extend(select_bugs(slug).map_err(CommandError::Usage)?);
     }
+    let absent = match bugs.is_empty() {
+        true => absent_bugs().count(),
+        false => 0,
+    };
+    let note_absent = || {
+        if absent > 0 {
+            let _ = writeln!(
+                io::stderr(),
+                "note: `cargo mutate sim bugs` has {absent} more planted bugs"
+            );
+        }
+    };
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
     }
     if bugs_args.list {
         bugs.iter().try_for_each(|bug| describe(*bug, args, out))?;
+        note_absent();
         return Ok(ExitStatus::Success);
     }
     let mut scenarios = scenarios::with_built_in();
@@ -77,6 +90,7 @@ pub(crate) fn execute(
         exit = exit.worse(ExitStatus::Undecided);
         totals = format!("interrupted after {searched} of {total} searches; {totals}");
     }
+    note_absent();
     let word = verdict_word(exit, exit == ExitStatus::Violation);
     if args.format == OutputFormat::Text {
         writeln!(out, "{word}: {totals}")?;

@@ -54,16 +54,9 @@ pub(super) fn search(
     }
 }
 
-/// Returns the scenarios that were written to detect `bug`. Such a scenario lists the bug in its `shows` field. If
-/// there is no such scenario, returns all scenarios.
+/// Returns the scenarios that were written to detect `bug`. If there is none, returns all scenarios.
 fn scenarios_for(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
-    let shows = |scenario: &&Scenario| {
-        scenario
-            .plan
-            .shows
-            .iter()
-            .any(|shown| Bug::named(&shown.bug).contains(&bug))
-    };
+    let shows = |scenario: &&Scenario| scenario.plan.is_expected_to_show(bug);
     let chosen: Vec<&Scenario> = scenarios.iter().filter(shows).collect();
     if chosen.is_empty() {
         scenarios.iter().collect()

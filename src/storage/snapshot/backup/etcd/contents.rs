@@ -3,7 +3,6 @@
 use super::maintenance_roles;
 use super::version::encode_revision;
 use crate::pb::{authpb, etcdserverpb, leasepb};
-use crate::planted::{Bug, planted};
 use crate::state::{
     KvRevision, MemberRecord, MemberRole, Permission, PersistedStateRecords, RoleName, UserRecord,
     is_skip_end, merge_role_rows,
@@ -123,9 +122,6 @@ fn meta(image: &PersistedStateRecords) -> BucketContents {
             ("finishedCompactRev", revision.clone()),
             ("scheduledCompactRev", revision),
         ]));
-    }
-    if planted(Bug::BackupContentsA) {
-        rows.retain(|name, _| !name.ends_with(b"CompactRev"));
     }
     rows
 }

@@ -6,7 +6,6 @@ use super::buckets::KeyBucket;
 use super::rows::NUMBER_MAX;
 use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
 use crate::bolt::{BoltDatabase, BoltValue};
-use crate::planted::{Bug, planted};
 use crate::state::KvRevision;
 use crate::storage::revision_gaps::RevisionGapChecker;
 use bytes::Bytes;
@@ -54,9 +53,7 @@ impl EtcdRevisionHistory {
         while let Some(row) = cursor.next(database)? {
             if let BoltValue::Bytes(value) = &row.value {
                 digest.update(&row.key);
-                if !planted(Bug::RestoredDigestLacksValues) {
-                    digest.update(value);
-                }
+                digest.update(value);
             }
             match EtcdKeyBucketRow::read(row)? {
                 EtcdKeyBucketRow::Version(EtcdRevisionKey { at, .. }, version) => {
