@@ -78,14 +78,14 @@ pub(crate) struct PendingLogin<'a> {
     /// The request id that the client sent with the login call. It identifies the login in the events that are reported
     /// to the observer (the simulator's event hook).
     pub(crate) client_request_id: &'a str,
-    /// Deadline after which the request fails with a timeout.
+    /// Deadline after which the request fails with a timeout. The time for the password check is added to it.
     pub(crate) deadline: Instant,
 }
 
 impl PendingLogin<'_> {
     /// Performs the login. If the user's credentials change while the password is being verified, for example through a
     /// password change, the login starts again from the beginning.
-    pub(crate) async fn run(self) -> Result<SuccessfulLogin, LoginError> {
+    pub(crate) async fn run(mut self) -> Result<SuccessfulLogin, LoginError> {
         for _ in 0..LOGIN_ATTEMPTS_MAX {
             if let Some(login) = self.try_once().await? {
                 return Ok(login);
@@ -96,7 +96,7 @@ impl PendingLogin<'_> {
 
     /// Makes one attempt to log in. Returns `None` if the user's credentials were changed during the attempt. The login
     /// must then be retried.
-    async fn try_once(&self) -> Result<Option<SuccessfulLogin>, LoginError> {
+    async fn try_once(&mut self) -> Result<Option<SuccessfulLogin>, LoginError> {
         let view = self.current_view().await?;
         #[cfg(simulated)]
         hold::pass(
@@ -114,10 +114,12 @@ impl PendingLogin<'_> {
             .as_ref()
             .map(|record| &record.password)
             .filter(|hash| !hash.0.is_empty());
+        let queued_at = Instant::now();
         let compared = self
             .passwords
             .matches(self.password.clone(), hash, self.deadline);
         let matches = compared.await?;
+        self.deadline += queued_at.elapsed();
         let record = if planted(Bug::AuthnChangepwToctouC) {
             self.node.view().state.login_record(self.user)
         } else {

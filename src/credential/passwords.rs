@@ -77,6 +77,8 @@ pub(crate) struct PasswordHasher {
     shared: Arc<PasswordHasherInner>,
     connection: ConnectionId,
     client_deadline: Option<Instant>,
+    /// Whether jobs wait for as long as their client does, even beyond the request's deadline.
+    waits_with_client: bool,
 }
 
 struct PasswordHasherInner {
@@ -105,6 +107,7 @@ impl PasswordHasher {
         PasswordHasher {
             connection: ConnectionId::default(),
             client_deadline: None,
+            waits_with_client: false,
             shared: Arc::new(PasswordHasherInner {
                 cost,
                 workers: WorkerPool::new(workers),
@@ -126,6 +129,20 @@ impl PasswordHasher {
             shared,
             connection,
             client_deadline,
+            waits_with_client: false,
+        }
+    }
+
+    /// Like [`PasswordHasher::for_client`], but only `client_deadline` ends the wait for a worker. etcd's Go and Java
+    /// clients log in without a deadline to resume a watch, and close the watch for good if that login fails.
+    pub(crate) fn for_login(
+        &self,
+        connection: ConnectionId,
+        client_deadline: Option<Instant>,
+    ) -> PasswordHasher {
+        PasswordHasher {
+            waits_with_client: true,
+            ..self.for_client(connection, client_deadline)
         }
     }
 
@@ -135,15 +152,15 @@ impl PasswordHasher {
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, WorkerPoolError> {
         let turns = self.shared.turns.of(self.connection);
-        let earliest = self.client_deadline.map_or(deadline, |at| at.min(deadline));
-        let result = self
-            .shared
-            .workers
-            .run_in_turn(Some(turns), earliest, job)
-            .await;
-        if earliest < deadline && matches!(result, Err(WorkerPoolError::Timeout)) {
+        let client_deadline = self
+            .client_deadline
+            .filter(|at| self.waits_with_client || *at < deadline);
+        let limit = client_deadline.or((!self.waits_with_client).then_some(deadline));
+        let workers = &self.shared.workers;
+        let result = workers.run_in_turn(Some(turns), deadline, limit, job).await;
+        if let (Some(at), Err(WorkerPoolError::Timeout)) = (client_deadline, &result) {
             // The client's deadline ends the call. After an earlier error, the client would retry with no time left.
-            tokio::time::sleep_until(deadline).await;
+            tokio::time::sleep_until(deadline.max(at)).await;
         }
         result
     }
@@ -178,7 +195,7 @@ impl PasswordHasher {
     ///
     /// # Errors
     /// Returns [`PasswordHashingError::TooManyRequests`] if too many requests are waiting, and [`PasswordHashingError::Timeout`] if
-    /// the check is not done by `deadline`.
+    /// the check is not done by `deadline`, or for a login by the client's deadline.
     pub(crate) async fn matches(
         &self,
         password: PlainPassword,

@@ -44,6 +44,8 @@ pub struct WorkerPool {
     workers: Arc<Semaphore>,
     /// Semaphore that limits the number of callers. Each caller holds one permit while its job is waiting or running.
     callers: Semaphore,
+    /// Admits one overdue caller for each worker to the queue of `workers`, so that a backlog does not delay new callers.
+    overdue: Arc<Semaphore>,
     threads: imp::WorkerThreads,
     /// The one worker at normal priority, and a permit that it is free.
     normal: (imp::WorkerThreads, Arc<Semaphore>),
@@ -58,9 +60,12 @@ impl WorkerPool {
         let callers = workers
             .saturating_add(WAITING_MAX)
             .min(Semaphore::MAX_PERMITS);
+        let permit_for_each_worker =
+            || Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS)));
         WorkerPool {
-            workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
+            workers: permit_for_each_worker(),
             callers: Semaphore::new(callers),
+            overdue: permit_for_each_worker(),
             threads: imp::WorkerThreads::new(ThreadPriority::Low),
             normal: (
                 imp::WorkerThreads::new(ThreadPriority::Normal),
@@ -80,17 +85,19 @@ impl WorkerPool {
         deadline: Instant,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, WorkerPoolError> {
-        self.run_in_turn(None, deadline, job).await
+        self.run_in_turn(None, deadline, Some(deadline), job).await
     }
 
-    /// Like [`WorkerPool::run`], but first waits for a permit of `turns`.
+    /// Like [`WorkerPool::run`], but first waits for a permit of `turns`. A caller that still waits at `overdue_at` lets
+    /// newer callers go first. Without a `deadline`, it waits until it is served or dropped.
     pub(crate) async fn run_in_turn<T: Send + 'static>(
         &self,
         turns: Option<Arc<Semaphore>>,
-        deadline: Instant,
+        overdue_at: Instant,
+        deadline: Option<Instant>,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, WorkerPoolError> {
-        let latest_start = self.latest_start(deadline);
+        let latest_start = deadline.map(|deadline| self.latest_start(deadline));
         let _turn = match turns {
             Some(turns) => Some(acquire(turns, latest_start).await?),
             None => None,
@@ -99,7 +106,7 @@ impl WorkerPool {
             .callers
             .try_acquire()
             .map_err(|_| WorkerPoolError::TooMany)?;
-        let worker = acquire(Arc::clone(&self.workers), latest_start).await?;
+        let worker = self.acquire_worker(overdue_at, latest_start).await?;
         let done = async {
             let start = Instant::now();
             imp::simulate_job_time().await;
@@ -116,10 +123,23 @@ impl WorkerPool {
             self.job_micros.store(micros, Ordering::Relaxed);
             done
         };
-        let left = deadline.saturating_duration_since(Instant::now());
-        timeout(left, done)
-            .await
-            .map_err(|_| WorkerPoolError::Timeout)?
+        finish_by(deadline, done).await?
+    }
+
+    async fn acquire_worker(
+        &self,
+        overdue_at: Instant,
+        latest_start: Option<Instant>,
+    ) -> Result<OwnedSemaphorePermit, WorkerPoolError> {
+        let worker_by = |deadline| acquire(Arc::clone(&self.workers), deadline);
+        if latest_start.is_some_and(|at| at <= overdue_at) {
+            return worker_by(latest_start).await;
+        }
+        if let Ok(worker) = worker_by(Some(overdue_at)).await {
+            return Ok(worker);
+        }
+        let _admitted = acquire(Arc::clone(&self.overdue), latest_start).await?;
+        worker_by(latest_start).await
     }
 
     /// Returns the time until which a caller waits for a worker. If that were `deadline` itself, a lasting overload would
@@ -134,12 +154,22 @@ impl WorkerPool {
 
 async fn acquire(
     queue: Arc<Semaphore>,
-    deadline: Instant,
+    deadline: Option<Instant>,
 ) -> Result<OwnedSemaphorePermit, WorkerPoolError> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    let permit = timeout(left, queue.acquire_owned()).await;
-    let permit = permit.map_err(|_| WorkerPoolError::Timeout)?;
+    let permit = finish_by(deadline, queue.acquire_owned()).await?;
     permit.map_err(|error| WorkerPoolError::Died(error.to_string()))
+}
+
+async fn finish_by<T>(
+    deadline: Option<Instant>,
+    work: impl Future<Output = T>,
+) -> Result<T, WorkerPoolError> {
+    let Some(deadline) = deadline else {
+        return Ok(work.await);
+    };
+    let left = deadline.saturating_duration_since(Instant::now());
+    let done = timeout(left, work).await;
+    done.map_err(|_| WorkerPoolError::Timeout)
 }
 
 /// Runs long jobs on low-priority threads. In a simulation the jobs take no virtual time.

@@ -197,7 +197,7 @@ impl Api {
             node: &self.node,
             passwords: &self
                 .passwords
-                .for_client(call.connection(), call.client_deadline),
+                .for_login(call.connection(), call.client_deadline),
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
             audit: call.audit(),
