@@ -1,9 +1,10 @@
-//! Drains the request body that a handler has left unread, before the response is sent.
+//! Drains the request body that a handler has left unread.
 //!
 //! Many clients read the response only after they have sent the whole request. If the server stopped reading, such a
 //! client would see a broken pipe or a reset stream instead of the error that the server sent.
 
 use super::gateway::has_request_stream;
+use crate::preemption;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -18,24 +19,25 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Maximum number of bytes of an unread request body that the server reads and discards before it responds.
+/// Maximum number of bytes of an unread request body that the server reads and discards.
 const DRAIN_BYTES_MAX: usize = 32 << 20;
 
-/// Maximum time for which the server delays a response in order to read and discard the rest of the request body.
+/// Maximum time for which the server reads and discards the rest of a request body.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum time to wait for more data while an unread request body is being discarded. After this time the response is
+/// Maximum time for which a response waits for more of a body that is being discarded. After this time the response is
 /// sent anyway, because the client may never finish its body.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Middleware that reads and discards any part of the request body that the handler left unread, before the response is
-/// sent.
+/// Middleware that reads and discards any part of the request body that the handler left unread. The response waits for
+/// that, unless the body is an open stream of requests, whose client may be waiting for a response before it sends more.
 pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response {
     // These clients read the response while they are still sending, and draining would only delay their error.
     let is_grpc = header_starts_with(&request, header::CONTENT_TYPE, b"application/grpc");
-    if is_grpc || request.body().is_end_stream() || is_open_stream(&request) {
+    if is_grpc || request.body().is_end_stream() {
         return next.run(request).await;
     }
+    let is_open_stream = is_open_stream(&request);
     let is_being_sent = !header_starts_with(&request, header::EXPECT, b"100-");
     let (sender, mut unread) = oneshot::channel();
     let request = request.map(|body| {
@@ -46,9 +48,16 @@ pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response 
         })
     });
     let response = next.run(request).await;
-    if let Ok(body) = unread.try_recv() {
+    if is_open_stream {
+        // The call may also end long after its response has begun.
+        preemption::spawn(async move {
+            if let Ok(body) = unread.await {
+                let _ = timeout(DRAIN_TIMEOUT, discard(body, DRAIN_TIMEOUT)).await;
+            }
+        });
+    } else if let Ok(body) = unread.try_recv() {
         // The response is sent whether or not the body ends in time.
-        let _ = timeout(DRAIN_TIMEOUT, discard(body)).await;
+        let _ = timeout(DRAIN_TIMEOUT, discard(body, DRAIN_IDLE_TIMEOUT)).await;
     }
     response
 }
@@ -62,12 +71,12 @@ fn header_starts_with(request: &Request, name: header::HeaderName, prefix: &[u8]
     value.is_some_and(|value| value.as_bytes().starts_with(prefix))
 }
 
-async fn discard(body: Body) {
+async fn discard(body: Body, idle_timeout: Duration) {
     if body.size_hint().lower() > DRAIN_BYTES_MAX as u64 {
         return;
     }
     let mut body = Limited::new(body, DRAIN_BYTES_MAX);
-    while let Ok(Some(Ok(_))) = timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await {}
+    while let Ok(Some(Ok(_))) = timeout(idle_timeout, body.frame()).await {}
 }
 
 /// Wrapper around a request body. If the handler drops it before reading to the end, the remaining body is sent back to

@@ -43,6 +43,32 @@ fn error_response_reaches_the_client_after_a_huge_request_body() {
 }
 
 #[test]
+fn rejected_stream_is_answered_at_once_and_its_client_can_finish_sending() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let chunk = |text: &str| format!("{:x}\r\n{text}\r\n", text.len());
+    // The first call fails before its response has begun, and the second after that.
+    for (path, requests, status) in [
+        ("/v3/watch", &["[]"][..], 400),
+        ("/v3/lease/keepalive", &[r#"{"ID":7}"#, "[]"], 200),
+    ] {
+        let mut stream = TcpStream::connect(cluster.members[0].address()).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+        let head = "Host: m\r\nConnection: close\r\nTransfer-Encoding: chunked";
+        write!(stream, "POST {path} HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
+        for request in requests {
+            stream.write_all(chunk(request).as_bytes()).unwrap();
+            stream.peek(&mut [0]).unwrap();
+        }
+        let rest = chunk(&" ".repeat(BODY_BYTES)) + &chunk("");
+        let sent = stream.write_all(rest.as_bytes());
+        sent.unwrap_or_else(|error| panic!("{path}: {error}"));
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert_eq!(HttpResponse::parse(&response).status, status, "{path}");
+    }
+}
+
+#[test]
 fn oversized_request_is_rejected_without_waiting_for_its_body() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     for expect in ["Expect: 100-continue\r\n", ""] {
