@@ -12,7 +12,7 @@ pub(super) use request_memory::RequestMemory;
 pub(super) use status::http_status;
 
 use super::service::Api;
-use super::service::call::{CallContext, CallFailure, CallMetadata};
+use super::service::call::{CallContext, CallFailure, CallMetadata, ClientLibrary};
 use super::service::error::ApiError;
 use super::service::keep_alive::keep_alive_responses;
 use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, WatchStreamHandler};
@@ -20,7 +20,8 @@ use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{
-    CallTimeout, ClientAddress, CommonName, ConnectionId, NamelessCertificate, RequestRouter,
+    CallTimeout, ClientAddress, CommonName, ConnectionId, ExtraCall, NamelessCertificate,
+    RequestRouter,
 };
 use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{
@@ -96,6 +97,14 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
         has_nameless_certificate: request.extensions().get::<NamelessCertificate>().is_some(),
         needs_leader: text(LEADER_KEY) == Some("true"),
         is_before_3_6: matches!(text(CLIENT_VERSION_KEY), Some("3.4" | "3.5")),
+        library: match text("user-agent").unwrap_or_default() {
+            agent if agent.contains("grpc-java") => ClientLibrary::Java,
+            agent if agent.contains("grpc-go") && text(CLIENT_VERSION_KEY).is_none() => {
+                ClientLibrary::PlainGo
+            }
+            _ => ClientLibrary::Other,
+        },
+        is_extra: request.extensions().get::<ExtraCall>().is_some(),
         client_deadline: CallTimeout::of(request.extensions())
             .and_then(|limit| Instant::now().checked_add(limit)),
         origin: call_origin(request.extensions()),

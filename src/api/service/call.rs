@@ -16,6 +16,16 @@ use tracing::{debug, error};
 /// simulator's histories.
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
+/// The kind of client that makes a call, as far as its metadata tells. It never affects an access decision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::api) enum ClientLibrary {
+    /// A client that uses grpc-go and, unlike etcd's Go client, reports no API version. etcd's gRPC proxy is one.
+    PlainGo,
+    /// A client that uses grpc-java, such as jetcd.
+    Java,
+    Other,
+}
+
 /// Credentials and options that a client sends with a call. The type does not implement `Debug`, so that the auth token
 /// cannot be logged by accident.
 #[derive(Clone)]
@@ -30,6 +40,9 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) needs_leader: bool,
     /// Whether the client reports the API version 3.4 or 3.5.
     pub(in crate::api) is_before_3_6: bool,
+    pub(in crate::api) library: ClientLibrary,
+    /// Whether the call is an [`ExtraCall`](crate::platform::ExtraCall).
+    pub(in crate::api) is_extra: bool,
     /// Time at which the client stops waiting, if it has sent a timeout.
     pub(in crate::api) client_deadline: Option<Instant>,
     pub(in crate::api) origin: ClientAddressAndProtocol,
@@ -58,6 +71,8 @@ pub(in crate::api) struct CallContext {
     deadline: Instant,
     pub(super) client_deadline: Option<Instant>,
     pub(in crate::api) is_before_3_6: bool,
+    pub(super) library: ClientLibrary,
+    pub(super) is_extra: bool,
     /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
     /// The conditions under which a long-running call may continue. They are set once its JWT has been verified.
@@ -171,6 +186,8 @@ impl CallContext {
             deadline: Instant::now() + timeout,
             client_deadline: metadata.client_deadline,
             is_before_3_6: metadata.is_before_3_6,
+            library: metadata.library,
+            is_extra: metadata.is_extra,
             connection: metadata.connection,
             request_bytes: metadata.request_bytes,
             _memory: metadata.memory,

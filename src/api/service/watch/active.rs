@@ -14,6 +14,8 @@ pub(super) struct ActiveWatch {
     pub(super) is_lagging: bool,
     pub(super) range: KeyAndRangeEnd,
     pub(super) options: WatchOptions,
+    /// Whether a cancellation must name a compacted revision: see [`super::client_needs::may_be_proxy`].
+    pub(super) may_be_proxy: bool,
     /// Start revision that the client requested, or 0 to start at the current revision.
     pub(super) start_revision: i64,
     /// Revision of the state in which the watch was created.

@@ -2,7 +2,9 @@
 //! only as the client reads them. A slow client therefore never blocks other clients.
 
 mod active;
+mod client_needs;
 mod lagging;
+mod rejection;
 mod responses;
 mod resumption;
 
@@ -18,9 +20,10 @@ use crate::audit::{AuditedRequestResources, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::wait_for_reads;
-use crate::state::{ApplyError, KeyAndRangeEnd};
+use crate::state::KeyAndRangeEnd;
 use active::ActiveWatch;
 use bytes::Bytes;
+use client_needs::{AfterRejection, may_be_proxy};
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
 use pb::watch_request::RequestUnion;
@@ -28,7 +31,7 @@ use responses::{WatchOptions, cancelled, created, event_responses};
 use resumption::stream_error;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// Watch id that is used in responses that do not belong to one particular watch. There are two such responses: the
 /// rejection of a request to create a watch, and a progress notification for the whole stream.
@@ -76,9 +79,7 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// The error that ends the stream, if a watch has ended for a reason that a new login can cure. The other watches
     /// first deliver their earlier events.
     needs_login: Option<ApiError>,
-    /// Whether a watch was rejected for the stream's token. The stream then ends once it is idle, because some clients
-    /// would go on using it after a new login. With `--watch-auth=create` it stays open, as in etcd.
-    has_invalid_token: bool,
+    after_rejection: Option<AfterRejection>,
     /// The failure of a watch that the member could not decide on. It ends the stream, so that the client tries again.
     unavailable: Option<CallFailure>,
 }
@@ -120,7 +121,7 @@ where
             next_progress,
             token_validity: TokenValidity::default(),
             needs_login: None,
-            has_invalid_token: false,
+            after_rejection: None,
             unavailable: None,
         }
     }
@@ -128,7 +129,7 @@ where
     /// Returns the next response to send on the watch stream.
     ///
     /// Returns `None` once the client has disconnected. Also returns `None` once the client has half-closed the stream
-    /// and no watch is open.
+    /// and no watch is open, except as [`AfterRejection`] describes.
     ///
     /// # Errors
     /// Returns an error in these cases:
@@ -181,13 +182,17 @@ where
             if let Some(failure) = &self.unavailable {
                 return Err(failure.error.clone());
             }
+            let fails_at = self.failure_time();
+            if fails_at.is_some_and(|at| at <= Instant::now()) {
+                self.needs_login = Some(ApiError::WatchTokenInvalidated);
+            }
             if let Some(error) = &self.needs_login
                 && self.lagging.is_empty()
                 && self.stream.progress().is_some()
             {
                 return Err(error.clone());
             }
-            if self.is_half_closed && self.watches.is_empty() {
+            if self.is_half_closed && self.watches.is_empty() && !self.outlives_half_close() {
                 return Ok(None);
             }
             // Poll for requests before events, so that a cancel request is handled even under a constant flow of
@@ -209,7 +214,7 @@ where
             } else if self.progress_wanted && self.send_progress(NO_WATCH) {
                 self.progress_wanted = false;
             } else {
-                let is_useless = self.has_invalid_token && self.watches.is_empty();
+                let wakes_at = fails_at.unwrap_or(self.next_progress);
                 tokio::select! {
                     biased;
                     message = self.requests.next() => match message {
@@ -223,9 +228,7 @@ where
                     }
                     // A write to other keys can reach a watch's start revision, and does not wake the stream.
                     () = sleep(self.api.node.config().heartbeat), if self.progress_wanted => {}
-                    () = sleep(self.api.node.config().election), if is_useless => {
-                        self.needs_login = Some(ApiError::WatchTokenInvalidated);
-                    }
+                    () = sleep_until(wakes_at), if fails_at.is_some() && self.needs_login.is_none() => {}
                 }
             }
         }
@@ -278,26 +281,7 @@ where
             return;
         };
         match message.request_union {
-            Some(RequestUnion::CreateRequest(create)) => {
-                let call = (self.begin_call)(&self.api);
-                let is_resumption = create.start_revision > 0;
-                let opened = self.create(&call, create).await;
-                self.has_invalid_token = self.api.node.config().watch.rechecks
-                    && matches!(opened, Err(ApiError::Refused(ApplyError::InvalidAuthToken)));
-                let response = match self.api.finish(&call, opened) {
-                    Ok(response) => response,
-                    Err(failure) if failure.error.is_unavailable() => {
-                        self.unavailable = Some(failure);
-                        return;
-                    }
-                    Err(_) if self.has_invalid_token && is_resumption && self.may_retry(&call) => {
-                        self.needs_login = Some(ApiError::WatchTokenInvalidated);
-                        return;
-                    }
-                    Err(failure) => self.reject_create(WatchCancelReason::Error(Box::new(failure))),
-                };
-                self.ready.push_back(response);
-            }
+            Some(RequestUnion::CreateRequest(create)) => self.handle_create(create).await,
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
             // A progress request on a stream without watches is ignored.
             Some(RequestUnion::ProgressRequest(_)) => self.progress_wanted = !self.ids.is_empty(),
@@ -305,12 +289,14 @@ where
         }
     }
 
-    /// Whether the stream should fail, instead of rejecting a watch that `call` resumes with an invalid token.
-    fn may_retry(&self, call: &CallContext) -> bool {
-        let recently = self.api.node.config().request_timeout();
-        let is_new = |token| self.api.failed_resumptions.insert(token);
-        self.stream.is_idle_after_auth_change(recently)
-            && (call.token().is_some_and(is_new) || self.needs_login.is_some())
+    async fn handle_create(&mut self, create: pb::WatchCreateRequest) {
+        let call = (self.begin_call)(&self.api);
+        let opened = self.create(&call, &create).await;
+        match self.api.finish(&call, opened) {
+            Ok(response) => self.ready.push_back(response),
+            Err(failure) if failure.error.is_unavailable() => self.unavailable = Some(failure),
+            Err(failure) => self.reject(&call, &create, failure),
+        }
     }
 
     /// Cancels watch `id` at the client's request, even if the server has already ended it. If the id is not in use,
@@ -325,7 +311,7 @@ where
     async fn create(
         &mut self,
         call: &CallContext,
-        message: pb::WatchCreateRequest,
+        message: &pb::WatchCreateRequest,
     ) -> Result<WatchResponseWithCancelReason, ApiError> {
         let key = if message.key.is_empty() {
             Bytes::from_static(b"\0")
@@ -362,7 +348,7 @@ where
         };
         self.api.report_served(call, &view);
         let number = opened?;
-        let id = match self.assign_id(&message, &range) {
+        let id = match self.assign_id(message, &range) {
             Ok(id) => id,
             Err(text) => {
                 self.stream.close(number);
@@ -373,7 +359,8 @@ where
             number,
             is_lagging: false,
             range,
-            options: WatchOptions::of(&message),
+            options: WatchOptions::of(message),
+            may_be_proxy: may_be_proxy(call, message),
             start_revision: start,
             created_at: view.state.meta().kv_revision,
             sent_revision: if start == 0 {
@@ -395,6 +382,7 @@ where
         }
         self.watches.insert(id, Box::new(watch));
         self.ids.insert(number, id);
+        self.after_rejection = None;
         Ok(created(self.api.view_header(&view), id, None))
     }
 
@@ -415,11 +403,15 @@ where
                 Ok(message.watch_id)
             };
         }
+        Ok(self.unused_id())
+    }
+
+    fn unused_id(&mut self) -> i64 {
         while self.is_in_use(self.next_id) {
             self.next_id += 1;
         }
         self.next_id += 1;
-        Ok(self.next_id - 1)
+        self.next_id - 1
     }
 
     fn reject_invalid_create(
@@ -515,9 +507,10 @@ where
             let (last, reason) = watch.pending_cancellation.take()?;
             let needs_progress =
                 stream_error(&reason).is_some() && watch.needs_progress(last, view);
-            Some((last, reason, watch.audit.clone(), needs_progress))
+            let next = (watch.may_be_proxy).then(|| watch.start_revision.max(last + 1));
+            Some((last, reason, watch.audit.clone(), needs_progress, next))
         });
-        if let Some((last, reason, audit, needs_progress)) = ended {
+        if let Some((last, reason, audit, needs_progress, proxy_revision)) = ended {
             self.end(id);
             let needs_login = stream_error(&reason);
             let failure = CallFailure {
@@ -536,7 +529,9 @@ where
             }
             let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
-            self.ready.push_back(cancelled(header, id, Some(reason)));
+            let mut response = cancelled(header, id, Some(reason));
+            response.message.compact_revision = proxy_revision.unwrap_or(0);
+            self.ready.push_back(response);
         }
     }
 
