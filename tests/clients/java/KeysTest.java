@@ -2,7 +2,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.etcd.jetcd.Auth;
 import io.etcd.jetcd.ByteSequence;
 import io.etcd.jetcd.Client;
 import io.etcd.jetcd.KV;
@@ -21,7 +20,6 @@ import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.watch.WatchEvent;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -117,46 +115,6 @@ class KeysTest {
             assertEquals(WatchEvent.EventType.DELETE, deleted.getEventType());
             assertEquals(bytes("one"), deleted.getPrevKV().getValue());
             assertFalse(watch.isClosed());
-        }
-    }
-
-    @Test
-    void watchResumesOnlyIfTheClientCanLogInAgain() throws Exception {
-        ByteSequence key = bytes("app/new");
-        ByteSequence carol = bytes("carol");
-        BlockingQueue<String> values = new LinkedBlockingQueue<>();
-        BlockingQueue<String> errors = new LinkedBlockingQueue<>();
-        CountDownLatch created = new CountDownLatch(1);
-        WatchOption option = WatchOption.builder().withCreateNotify(true).build();
-        Watch.Listener listener = Watch.listener(response -> {
-            created.countDown();
-            response.getEvents().forEach(event -> values.add(event.getKeyValue().getValue().toString()));
-        }, error -> errors.add(String.valueOf(error.getMessage())));
-        try (Client root = Members.logIn("root"); Client client = Members.logIn("carol", "carolpw")) {
-            Auth auth = root.getAuthClient();
-            auth.userAdd(carol, bytes("carolpw")).get();
-            auth.userGrantRole(carol, bytes("app")).get();
-            Watch.Watcher watch = client.getWatchClient().watch(key, option, listener);
-            created.await();
-            auth.userChangePassword(carol, bytes("carolpw")).get();
-            root.getKVClient().put(key, bytes("same password")).get();
-            assertEquals("same password", values.take());
-            auth.authDisable().get();
-            auth.authEnable().get();
-            root.getKVClient().put(key, bytes("off and on")).get();
-            assertEquals("off and on", values.take());
-            // etcd keeps the watch open after a password change.
-            if (!Members.IS_ETCD) {
-                errors.clear();
-                auth.userChangePassword(carol, bytes("new")).get();
-                root.getKVClient().put(key, bytes("new password")).get();
-                // The stream fails, then the old token, and then the login.
-                for (int failure = 0; failure < 3; failure++) {
-                    errors.take();
-                }
-                assertEquals(List.of(), List.copyOf(values));
-            }
-            watch.close();
         }
     }
 

@@ -2,10 +2,8 @@
 // The cluster under test, with auth enabled. alice can read and write the keys that the tests use; bob has no
 // permissions.
 
-const { basename } = require('node:path');
 const { Etcd3 } = require('etcd3');
 
-const isEtcd = basename(process.env.SERVER) === 'etcd';
 const hosts = process.env.ENDPOINTS.split(',');
 
 const clients = [];
@@ -34,4 +32,4 @@ function close() {
   for (const each of clients) each.close();
 }
 
-module.exports = { client, enableAuth, close, isEtcd };
+module.exports = { client, enableAuth, close };

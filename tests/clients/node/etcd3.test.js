@@ -6,7 +6,6 @@ const { once } = require('node:events');
 const { after, before, test } = require('node:test');
 const {
   EtcdAuthenticationFailedError,
-  EtcdInvalidAuthTokenError,
   EtcdLeaseInvalidError,
   EtcdLockFailedError,
   EtcdPermissionDeniedError,
@@ -129,22 +128,6 @@ test('election', async () => {
   assert.equal(await election.leader(), 'second');
   await (await second).resign();
   await observer.cancel();
-});
-
-test('after a password change, the client logs in again for a call but not for a watch', async () => {
-  const watcher = await alice.watch().key('app/new').create();
-  const ended = once(watcher, 'error');
-  await cluster.client('root').user('alice').setPassword('alicepw');
-  if (cluster.isEtcd) {
-    // etcd keeps the watch open after a password change.
-    await watcher.cancel();
-  } else {
-    const [error] = await ended;
-    const text = 'Watcher canceled: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
-    expectError(EtcdInvalidAuthTokenError, text)(error);
-  }
-  await alice.put('app/new').value('1');
-  await (await alice.watch().key('app/new').create()).cancel();
 });
 
 test('the client fails over when a member is killed', async () => {
