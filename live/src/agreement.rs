@@ -8,6 +8,7 @@ use crate::namespace::{PlanNamespace, ROOT};
 use futures_util::future::try_join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::Channel;
+use gatehouse_judge::subjects::Subjects;
 use gatehouse_judge::verdict::Verdict;
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
@@ -230,10 +231,14 @@ fn disagreement(differences: &Differences) -> Disagreement {
     let mut lines = differences.iter().take(DIFFERENCES_MAX).map(describe);
     let first = lines.next().unwrap_or_default();
     let sentence = format!("after the plan, the members differ in {first}");
-    let verdict = Verdict {
-        explanation: lines.map(|line| format!("also in {line}")).collect(),
-        ..Verdict::violation(MEMBER_AGREEMENT, sentence, Vec::new())
-    };
+    let members = Vec::from_iter(
+        (1..)
+            .zip(differences.values().next().into_iter().flatten())
+            .map(|(member, _)| member),
+    );
+    let verdict = Verdict::violation(MEMBER_AGREEMENT, sentence)
+        .about(Subjects::at(&members, None))
+        .with_explanation(lines.map(|line| format!("also in {line}")).collect());
     let item = differences.keys().next();
     let key = item.and_then(|item| serde_json::from_str(item.strip_prefix("key ")?).ok());
     Disagreement { verdict, key }

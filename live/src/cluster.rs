@@ -10,15 +10,14 @@ use crate::namespace::{PlanNamespace, RUN_PREFIX};
 use crate::runner::{PlanResult, PlanRunner};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::random_u64;
-use gatehouse_clients::findings::PlanFailure;
+
 use gatehouse_clients::fuzz::SharedOrDisposableCluster;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::live::RuleSet;
-use gatehouse_judge::record::{Header, History};
+use gatehouse_judge::live::{RuleSet, crash_finding};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use pb::cluster_client::ClusterClient;
 use pb::maintenance_client::MaintenanceClient;
-use std::collections::BTreeMap;
+
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -55,23 +54,6 @@ impl ClusterUnderTestSpec {
             ClusterUnderTestSpec::Endpoints(..) => SharedOrDisposableCluster::Shared,
             ClusterUnderTestSpec::Server(..) => SharedOrDisposableCluster::Disposable,
         }
-    }
-}
-
-/// The result of one plan, including what happened to the server processes.
-pub(crate) struct PlanRun {
-    pub(crate) result: PlanResult,
-    /// The verdict that reports a crash, if a member of a local cluster exited unexpectedly during the plan.
-    pub(crate) crash: Option<Verdict>,
-}
-
-impl PlanRun {
-    pub(crate) fn failures(&self) -> Vec<PlanFailure> {
-        PlanFailure::all_of(
-            &self.result.findings,
-            &self.result.verdict,
-            self.crash.as_ref(),
-        )
     }
 }
 
@@ -147,16 +129,17 @@ impl TestCluster {
         &mut self,
         plan: &Arc<Plan>,
         seed: u64,
-    ) -> Result<PlanRun, LiveError> {
+    ) -> Result<PlanResult, LiveError> {
         if (self.is_damaged || self.plans >= PLANS_PER_CLUSTER) && self.local().is_some() {
             self.replace().await?;
         }
         self.plans += 1;
         let names = PlanNamespace::new(&format!("{}/{}", self.prefix, self.plans));
         let result = self.runner.run_plan(Arc::clone(plan), seed, names).await;
-        let result = match result {
+        let mut run = match result {
             Err(LiveError::Cluster(reason)) if self.local().is_some() => {
-                self.unusable_cluster_result(plan, seed, &reason)
+                let failure = Verdict::stuck(format!("the cluster became unusable: {reason}"));
+                self.runner.outage(plan, seed, failure)
             }
             // A member that never served is a wrong endpoint. A member that stops after the first plan is a finding.
             Err(failure @ LiveError::Cluster(_)) if self.plans > 1 => {
@@ -164,11 +147,8 @@ impl TestCluster {
             }
             result => result?,
         };
-        let mut run = PlanRun {
-            result,
-            crash: None,
-        };
-        self.is_damaged = run.result.is_cluster_down;
+
+        self.is_damaged = run.is_cluster_down;
         if let Some(local) = self.local().cloned() {
             self.is_damaged = self.is_damaged || !self.has_initial_members_and_no_alarm().await;
             if let Some(exit) = local.exited_members().into_iter().next() {
@@ -218,25 +198,6 @@ impl TestCluster {
         tokio::try_join!(list, alarms).is_ok_and(|(list, alarms)| {
             list.members.len() as u64 == admin.count() && alarms.alarms.is_empty()
         })
-    }
-
-    /// Returns the result of a plan that has no history, because an admin request before or after it failed.
-    fn unusable_cluster_result(&self, plan: &Plan, seed: u64, reason: &str) -> PlanResult {
-        let verdict = stuck(format!("the cluster became unusable: {reason}"));
-        let mut header = Header::new(&plan.name, self.runner.members.count());
-        (header.seed, header.rules) = (seed, Some(self.runner.rules));
-        let events = Vec::new();
-        let mut history = History { header, events };
-        history.events.push(history.ending(Some(&verdict)));
-        PlanResult {
-            verdict,
-            findings: Vec::new(),
-            tolerated: BTreeMap::new(),
-            calls: 0,
-            elapsed: Duration::ZERO,
-            history,
-            is_cluster_down: true,
-        }
     }
 }
 
@@ -292,28 +253,19 @@ async fn start_local(
 
 /// Adds a member's crash to the result of the plan during which it happened. The crash becomes the plan's verdict,
 /// unless the checker has found a violation.
-fn record_crash(run: &mut PlanRun, exit: MemberExit) {
+fn record_crash(run: &mut PlanResult, exit: MemberExit) {
     let (member, status) = (exit.member, exit.status);
     let log = exit
         .log
         .into_iter()
         .map(|line| format!("n{member}: {line}"));
-    let crash = Verdict {
-        explanation: log.collect(),
-        ..stuck(format!("n{member} ended by itself, with {status}"))
-    };
-    if run.result.verdict.kind != VerdictKind::Violation {
-        let history = &mut run.result.history;
-        history.events.pop();
-        history.events.push(history.ending(Some(&crash)));
-        run.result.verdict = crash.clone();
+    let crash = Verdict::stuck(format!("n{member} ended by itself, with {status}"));
+    let crash = crash_finding(crash.about_member(member).with_explanation(log.collect()));
+    if run.verdict.kind != VerdictKind::Violation {
+        run.history.events.pop();
+        run.history.finish(crash.clone());
+        run.findings.clear();
+        run.verdict = crash.clone();
     }
-    run.crash = Some(crash);
-}
-
-fn stuck(sentence: String) -> Verdict {
-    Verdict {
-        kind: VerdictKind::Stuck,
-        ..Verdict::violation("P17", sentence, Vec::new())
-    }
+    run.findings.push(crash);
 }

@@ -7,8 +7,8 @@ use gatehouse_judge::words::{describe_op, seconds};
 const CALLS_MAX: usize = 12;
 
 /// Returns a clause that names the last calls in `events` that wrote or tried to write `key`, whatever their outcome.
-/// Each call has the form from which the summary of a verdict makes a line with the call's outcome.
-pub(crate) fn describe(key: &str, events: &[Event]) -> String {
+/// Also returns their numbers. Each call has the form from which the checker makes a line with the call's outcome.
+pub(crate) fn describe(key: &str, events: &[Event]) -> (String, Vec<u64>) {
     let (mut calls, mut leases) = (Vec::new(), Vec::new());
     for event in events {
         if let HistoryEventKind::Invoke {
@@ -21,17 +21,25 @@ pub(crate) fn describe(key: &str, events: &[Event]) -> String {
             && may_write(op, key, &mut leases)
         {
             let (op, at) = (describe_op(op), seconds(event.at_us));
-            calls.push(format!("call {call} ({client} {op} on n{member} at {at})"));
+            calls.push((
+                format!("call {call} ({client} {op} on n{member} at {at})"),
+                *call,
+            ));
         }
     }
-    let named = calls[calls.len().saturating_sub(CALLS_MAX)..].join(", ");
-    match calls.len() {
+    let (named, numbers): (Vec<_>, _) = calls[calls.len().saturating_sub(CALLS_MAX)..]
+        .iter()
+        .cloned()
+        .unzip();
+    let named = named.join(", ");
+    let text = match calls.len() {
         0 => "no call wrote or tried to write the key".to_owned(),
         1..=CALLS_MAX => format!("{named} wrote or tried to write the key"),
         count => {
             format!("{count} calls wrote or tried to write the key, and the last were {named}")
         }
-    }
+    };
+    (text, numbers)
 }
 
 /// Returns whether `op` asks to put or delete `key`. `leases` collects the leases with which the key is put, because
@@ -97,11 +105,13 @@ mod tests {
             };
             Event { at_us: 0, what }
         });
-        let history = History {
+        let mut history = History {
             header: Header::new("test", 1),
             events: events.collect(),
         };
-        let verdict = Verdict::violation("P9", describe("b", &history.events), Vec::new());
+        history.finish(Verdict::violation("P9", describe("b", &history.events).0));
+        history.header.rules = Some(gatehouse_judge::live::RuleSet::Etcd);
+        let verdict = gatehouse_judge::verdict_of(&history);
         let details = VerdictSummary::new(&verdict, &history).details;
         assert_eq!(
             details[2].1,

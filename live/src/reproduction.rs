@@ -6,10 +6,11 @@ use crate::error::LiveError;
 use crate::etcdctl::{script, shell_quoted};
 use crate::results::{AccumulatedPlanResults, write_file};
 use crate::shrink::{FailedRun, ShrinkCandidateRunner, ShrunkPlan, make_loadable, shrink};
-use gatehouse_clients::findings::{PlanFailure, Reproduction, Severity, ShrunkPlanStats};
+use gatehouse_clients::findings::{Reproduction, ShrunkPlanStats};
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::{Verdict, VerdictKind, ViolationImpact};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,7 +24,7 @@ const REPEAT_DIRECTORY: &str = "repeat";
 
 /// A plan that has failed, with one of its failures.
 pub(crate) struct FailedPlan<'f> {
-    pub(crate) failure: &'f PlanFailure,
+    pub(crate) failure: &'f Verdict,
     pub(crate) plan: &'f Plan,
     /// The scenario file or name from the command line, or `None` if the plan was generated.
     pub(crate) scenario: Option<&'f Path>,
@@ -35,20 +36,18 @@ pub(crate) struct FailedPlan<'f> {
 struct FindingReproducer<'t> {
     cluster: &'t mut TestCluster,
     signature: &'t str,
-    severity: Severity,
+    impact: Option<ViolationImpact>,
 }
 
 impl ShrinkCandidateRunner for FindingReproducer<'_> {
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError> {
         let run = self.cluster.run_plan(&Arc::new(plan.clone()), seed).await?;
-        let mut failures = run.failures().into_iter();
-        let same = failures.find(|failure| {
-            failure.signature == self.signature && failure.severity <= self.severity
-        });
+        let mut failures = run.findings.into_iter();
+        let same = failures
+            .find(|failure| failure.signature == self.signature && failure.impact <= self.impact);
         Ok(same.map(|failure| FailedRun {
-            history: run.result.history,
-            verdict: failure.verdict,
-            headline: failure.verdict_headline,
+            history: run.history,
+            verdict: failure,
         }))
     }
 
@@ -72,7 +71,7 @@ pub(crate) async fn prepare(
     let mut reproduction = Reproduction {
         plan: failed.scenario.map_or_else(|| file("toml"), Path::to_owned),
         history: results.history_file(header),
-        headline: failed.failure.verdict_headline.clone(),
+        headline: own_headline(failed.failure),
         ..Reproduction::default()
     };
     if failed.scenario.is_none() {
@@ -87,13 +86,12 @@ pub(crate) async fn prepare(
         results.show_progress(&format!("shrinking {signature}"));
         let run = FailedRun {
             history: failed.history.clone(),
-            verdict: failed.failure.verdict.clone(),
-            headline: failed.failure.verdict_headline.clone(),
+            verdict: failed.failure.clone(),
         };
         let mut tester = FindingReproducer {
             cluster,
             signature,
-            severity: failed.failure.severity,
+            impact: failed.failure.impact,
         };
         let shrunk = shrink(&mut tester, failed.plan, run, budget).await?;
         reproduction = save_shrunk_plan(shrunk, failed.failure, &file, results)?;
@@ -118,7 +116,7 @@ pub(crate) async fn prepare(
 /// Saves the shrunk plan of `failure`, with its history and script. `file` maps an extension to a path.
 fn save_shrunk_plan(
     mut shrunk: ShrunkPlan,
-    failure: &PlanFailure,
+    failure: &Verdict,
     file: &impl Fn(&str) -> PathBuf,
     results: &AccumulatedPlanResults,
 ) -> Result<Reproduction, LiveError> {
@@ -133,11 +131,11 @@ fn save_shrunk_plan(
         plan: file("toml"),
         history: file("jsonl"),
         shrunk_plan: Some(figures),
-        headline: shrunk.run.headline.clone(),
+        headline: own_headline(&shrunk.run.verdict),
         own_files: vec![file("toml"), file("jsonl")],
         ..Reproduction::default()
     };
-    shrunk.plan.why = format!("Shrunk from a plan in which {}.", failure.headline);
+    shrunk.plan.why = format!("Shrunk from a plan in which {}.", failure.cause_headline);
     make_loadable(&mut shrunk.plan, shrunk.run.history.header.members);
     write_file(&reproduction.plan, &plan::text(&shrunk.plan))?;
     save_history(&reproduction.history, &shrunk.run.history)?;
@@ -161,6 +159,11 @@ fn save_shrunk_plan(
     }
     results.add_details("", &text)?;
     Ok(reproduction)
+}
+
+/// Returns the headline of a violation, which also names the kind of call and the member.
+fn own_headline(failure: &Verdict) -> Option<String> {
+    (failure.kind == VerdictKind::Violation).then(|| failure.headline.clone())
 }
 
 /// Returns `path` as a quoted shell word that no program mistakes for a flag.

@@ -4,9 +4,7 @@ use crate::args::{Args, OutputFormat};
 use crate::earlier_results::{self, DETAILS_FILE, FINDINGS_FILE};
 use crate::error::LiveError;
 use crate::runner::PlanResult;
-use gatehouse_clients::findings::{
-    FindingRow, FindingTable, PlanFailure, Reproduction, Triage, triage_all,
-};
+use gatehouse_clients::findings::{FindingRow, FindingTable, Reproduction, Triage, triage_all};
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::history_file::{HistoryError, save_history};
 use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
@@ -174,14 +172,14 @@ impl AccumulatedPlanResults {
     pub(crate) fn add<'f>(
         &mut self,
         result: &PlanResult,
-        failures: &'f [PlanFailure],
-    ) -> Result<Vec<&'f PlanFailure>, LiveError> {
+        failures: &'f [Verdict],
+    ) -> Result<Vec<&'f Verdict>, LiveError> {
         let (verdict, header) = (&result.verdict, &result.history.header);
         let is_saved = self.plans == 0 || verdict.kind != VerdictKind::Ok;
         self.count(result);
-        let (plan, at_ms) = ((&*header.scenario, header.seed), self.elapsed().as_millis());
-        let is_new = |failure: &&PlanFailure| self.findings.count(failure, plan, at_ms);
-        let new: Vec<&PlanFailure> = failures.iter().filter(is_new).collect();
+        let (history, at_ms) = (&result.history, self.elapsed().as_millis());
+        let is_new = |failure: &&Verdict| self.findings.count(failure, history, at_ms);
+        let new: Vec<&Verdict> = failures.iter().filter(is_new).collect();
         let file = self.history_file(header);
         if is_saved {
             save_history(&file, &result.history)?;
@@ -199,7 +197,7 @@ impl AccumulatedPlanResults {
                 explanation: &verdict.explanation,
                 history: is_saved.then(|| file.display().to_string()),
                 findings: failures.iter().map(|each| &*each.signature).collect(),
-                triage: triage_all(failures, self.findings.etcd_version.as_deref()),
+                triage: triage_all(failures, history, self.findings.etcd_version.as_deref()),
                 tolerated: &result.tolerated,
             };
             let mut out = io::stdout().lock();
@@ -209,12 +207,12 @@ impl AccumulatedPlanResults {
         }
         for failure in &new {
             let label = format!("new finding {} in ", failure.signature);
-            self.print_verdict(&label, &failure.verdict, &result.history)?;
+            self.print_verdict(&label, failure, &result.history)?;
         }
         if failures.is_empty() && verdict.kind != VerdictKind::Ok {
             self.print_verdict("", verdict, &result.history)?;
         }
-        let is_needed = |failure: &&PlanFailure| self.findings.needs_reproduction(failure);
+        let is_needed = |failure: &&Verdict| self.findings.needs_reproduction(failure, history);
         Ok(failures.iter().filter(is_needed).collect())
     }
 
@@ -222,7 +220,7 @@ impl AccumulatedPlanResults {
     /// no longer needs. `took` is the time spent on shrinking the failing plan.
     pub(crate) fn add_reproduction(
         &mut self,
-        failure: &PlanFailure,
+        failure: &Verdict,
         reproduction: Reproduction,
         took: Duration,
     ) -> Result<(), LiveError> {

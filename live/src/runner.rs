@@ -15,9 +15,10 @@ use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::fuzz::SharedOrDisposableCluster;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::live::{self, Finding, Report, RuleSet, ToleratedServerBehaviour};
+use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
 use gatehouse_judge::record::{Event, Header, History, Op};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::{Diagnosis, Effort, judge};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -35,8 +36,8 @@ const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) struct PlanResult {
     pub(crate) verdict: Verdict,
-    /// The violations, one for each cause, with the most severe first.
-    pub(crate) findings: Vec<Finding>,
+    /// One finding for each cause, with the most severe first.
+    pub(crate) findings: Vec<Verdict>,
     /// Number of calls that showed each behaviour which the rule set tolerates.
     pub(crate) tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     pub(crate) calls: u64,
@@ -94,8 +95,9 @@ impl PlanRunner {
             && let Ok(Some(failure)) = &mut outcome
             && failure.verdict.kind == VerdictKind::Undecided
         {
-            failure.verdict.sentence +=
-                "; the cluster issues JWTs, but only simple tokens can be checked";
+            failure
+                .verdict
+                .add_remark("the cluster issues JWTs, but only simple tokens can be checked");
         }
         let recorded = site.take_recorded();
         if let Ok(None) = outcome {
@@ -131,8 +133,10 @@ impl PlanRunner {
             None => {}
         }
         restarts::discard_stale_local_reads(&mut events);
-        let history = self.history(&plan, seed, events, run_failure.as_ref());
-        let (report, history) = check_history(history, self.rules).await?;
+        let history = self.history(&plan, seed, events, run_failure.unwrap_or_default());
+        let (mut report, history) = check_history(history).await?;
+        // A lack of progress after a violation may be its consequence.
+        report.findings.retain(|it| it.kind == report.verdict.kind);
         Ok(PlanResult {
             verdict: report.verdict,
             findings: report.findings,
@@ -161,8 +165,9 @@ impl PlanRunner {
         };
         let Disagreement { mut verdict, key } = disagreement?;
         if let Some(key) = key {
-            let writers = key_writers::describe(&key, events);
-            verdict.sentence = format!("{}; {writers}", verdict.sentence);
+            let (text, writers) = key_writers::describe(&key, events);
+            verdict.add_remark(&text);
+            verdict.subjects.related_calls = writers;
         }
         let is_down = true;
         Some(RunFailure { verdict, is_down })
@@ -176,16 +181,22 @@ impl PlanRunner {
             .wait_until_all_serve(Duration::ZERO)
             .await
             .err()?;
-        let verdict = self.member_down(member).verdict;
-        Some(PlanResult {
-            history: self.history(plan, seed, Vec::new(), Some(&verdict)),
-            verdict,
-            findings: Vec::new(),
-            tolerated: BTreeMap::new(),
+        Some(self.outage(plan, seed, self.member_down(member).verdict))
+    }
+
+    /// Returns the result of a plan that has no calls, because the cluster was down.
+    pub(crate) fn outage(&self, plan: &Plan, seed: u64, failure: Verdict) -> PlanResult {
+        let history = self.history(plan, seed, Vec::new(), failure);
+        let report = judge(&history, Effort::Full);
+        PlanResult {
+            verdict: report.verdict,
+            findings: report.findings,
+            tolerated: report.tolerated,
             calls: 0,
             elapsed: Duration::ZERO,
+            history,
             is_cluster_down: true,
-        })
+        }
     }
 
     /// Prepares the cluster for a test plan, and returns the cluster's state.
@@ -243,18 +254,12 @@ impl PlanRunner {
         cleaned
     }
 
-    fn history(
-        &self,
-        plan: &Plan,
-        seed: u64,
-        events: Vec<Event>,
-        run_failure: Option<&Verdict>,
-    ) -> History {
+    fn history(&self, plan: &Plan, seed: u64, events: Vec<Event>, ending: Verdict) -> History {
         let mut header = Header::new(&plan.name, self.members.count());
         header.seed = seed;
         header.rules = Some(self.rules);
         let mut history = History { header, events };
-        history.events.push(history.ending(run_failure));
+        history.finish(ending);
         history
     }
 
@@ -265,7 +270,7 @@ impl PlanRunner {
         );
         RunFailure {
             is_down: true,
-            ..run_failure(VerdictKind::Stuck, "P17", sentence)
+            verdict: Verdict::stuck(sentence).about_member(member),
         }
     }
 
@@ -348,26 +353,23 @@ pub(crate) fn operations(plan: &Plan) -> impl Iterator<Item = &Op> {
 
 fn run_failure(kind: VerdictKind, property: &str, sentence: String) -> RunFailure {
     RunFailure {
-        verdict: Verdict {
-            kind,
-            property: Some(property.to_owned()),
-            sentence,
-            calls: Vec::new(),
-            explanation: Vec::new(),
-        },
+        verdict: Verdict::new(kind, property, sentence),
         is_down: false,
     }
 }
 
 /// Runs the checker on a thread whose stack is large enough for the recursive search for a linearization. If the
 /// checker panics, the verdict is `Undecided`, so that the history is kept.
-async fn check_history(history: History, rules: RuleSet) -> Result<(Report, History), LiveError> {
+async fn check_history(history: History) -> Result<(Diagnosis, History), LiveError> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let check = move || {
-        let report = catch_unwind(AssertUnwindSafe(|| live::check(&history, rules)));
+        let report = catch_unwind(AssertUnwindSafe(|| judge(&history, Effort::Full)));
         let report = report.unwrap_or_else(|_| {
             let sentence = "the checker panicked; see stderr".to_owned();
-            Report::new(run_failure(VerdictKind::Undecided, "judge", sentence).verdict)
+            Diagnosis {
+                verdict: Verdict::undecided("judge", sentence),
+                ..Diagnosis::default()
+            }
         });
         // Sending cannot fail while the caller awaits the receiver.
         let _ = sender.send((report, history));

@@ -90,27 +90,24 @@ async fn run_plans(
         let plan = next_plan(scenario, seed, &cluster.runner)?;
         results.show_progress(&format!("{} {seed}", plan.name));
         let run = cluster.run_plan(&plan, seed).await?;
-        let has_finding = !matches!(
-            run.result.verdict.kind,
-            VerdictKind::Ok | VerdictKind::Undecided
-        );
+        let has_finding = !matches!(run.verdict.kind, VerdictKind::Ok | VerdictKind::Undecided);
         if cluster.runner.interrupt.is_set() && !has_finding {
             // The plan was cut short, perhaps before its first call.
             break;
         }
-        let failures = run.failures();
-        for failure in results.add(&run.result, &failures)? {
+        let failures = &run.findings;
+        for failure in results.add(&run, failures)? {
             let failed = FailedPlan {
                 failure,
                 plan: &plan,
                 scenario: scenario.map(|scenario| scenario.file.as_path()),
-                history: &run.result.history,
+                history: &run.history,
             };
             let start = Instant::now();
             let reproduction = reproduction::prepare(&failed, cluster, args, results).await?;
             results.add_reproduction(failure, reproduction, start.elapsed())?;
         }
-        let is_violation = run.result.verdict.kind == VerdictKind::Violation;
+        let is_violation = run.verdict.kind == VerdictKind::Violation;
         if !cluster.can_continue() || args.until_violation && is_violation {
             break;
         }

@@ -4,11 +4,10 @@
 use crate::report::{calls_in_race, race};
 use crate::run::FinishedRun;
 use gatehouse_check::output::{print_explanation, print_wrapped};
-use gatehouse_clients::findings::PlanFailure;
-use gatehouse_judge::finding::RunFinding;
+use gatehouse_clients::findings::Triage;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
@@ -19,9 +18,9 @@ pub struct RunDescription<'r> {
     name: String,
     history: &'r History,
     /// Only a run on etcd has more than one.
-    findings: Vec<RunFinding>,
-    /// The signature and severity of each finding on etcd.
-    failures: &'r [PlanFailure],
+    findings: &'r [Verdict],
+    /// Whether the signature and the impact of each finding are printed.
+    with_signatures: bool,
     /// The plan's settings that differ from the defaults.
     pub settings: Vec<String>,
     /// A line with figures of the run.
@@ -38,12 +37,12 @@ pub struct RunDescription<'r> {
 
 impl<'r> RunDescription<'r> {
     /// Describes a stored run.
-    pub fn of_history(name: &str, history: &'r History, finding: RunFinding) -> Self {
+    pub fn of_history(name: &str, history: &'r History, finding: &'r Verdict) -> Self {
         RunDescription {
             name: name.to_owned(),
             history,
-            findings: vec![finding],
-            failures: &[],
+            findings: std::slice::from_ref(finding),
+            with_signatures: false,
             settings: Vec::new(),
             totals: None,
             again: None,
@@ -56,10 +55,10 @@ impl<'r> RunDescription<'r> {
     /// Describes `run`. `program` is the command that starts the simulator, and `options` are those that `replay` needs,
     /// each after a space.
     pub fn of_run(name: &str, run: &'r FinishedRun, program: &str, options: &str) -> Self {
-        let mut it = RunDescription::of_history(name, &run.history, run.finding());
-        it.findings
-            .extend(run.findings_on_etcd().into_iter().skip(1));
-        it.failures = &run.notes.failures;
+        let mut it = RunDescription::of_history(name, &run.history, &run.verdict);
+        if !run.notes.failures.is_empty() {
+            (it.findings, it.with_signatures) = (&run.notes.failures, true);
+        }
         it.settings.clone_from(&run.notes.settings);
         it.set_replay(program, options);
         it
@@ -75,14 +74,10 @@ impl<'r> RunDescription<'r> {
     /// # Errors
     /// Returns the errors of `out`.
     pub fn print(&self, out: &mut impl Write) -> io::Result<()> {
-        for (at, finding) in self.findings.iter().enumerate() {
+        for finding in self.findings {
             self.print_finding(out, finding)?;
-            if let Some(failure) = self.failures.get(at) {
-                writeln!(
-                    out,
-                    "    finding: {} ({})",
-                    failure.signature, failure.severity
-                )?;
+            if let Some(impact) = finding.impact.filter(|_| self.with_signatures) {
+                writeln!(out, "    finding: {} ({impact})", finding.signature)?;
                 if let Some(etcd) = self
                     .history
                     .header
@@ -90,7 +85,7 @@ impl<'r> RunDescription<'r> {
                     .as_ref()
                     .filter(|_| self.with_triage)
                 {
-                    let advice = failure.triage(&etcd.versions()).advice;
+                    let advice = Triage::of_finding(finding, self.history, &etcd.versions()).advice;
                     writeln!(out, "    triage:  {advice}")?;
                 }
             }
@@ -107,8 +102,8 @@ impl<'r> RunDescription<'r> {
         lines.try_for_each(|line| writeln!(out, "    {line}"))
     }
 
-    fn print_finding(&self, out: &mut impl Write, finding: &RunFinding) -> io::Result<()> {
-        let (verdict, history) = (&finding.verdict, self.history);
+    fn print_finding(&self, out: &mut impl Write, finding: &Verdict) -> io::Result<()> {
+        let (verdict, history) = (finding, self.history);
         let (mut summary, race) = (
             VerdictSummary::new(verdict, history),
             race(history, finding),

@@ -13,6 +13,11 @@
 //! failure, `explore` tries all delays within a bound, and `report` renders a history as HTML. `etcd` builds
 //! unmodified etcd as another server for the same runs.
 
+#![expect(
+    clippy::result_large_err,
+    reason = "a check returns its finding at most once"
+)]
+
 extern crate simulated_tokio as tokio;
 
 #[doc(hidden)]

@@ -6,9 +6,10 @@
 mod bugs;
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::live::{Report, RuleSet, check};
+use gatehouse_judge::live::RuleSet;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, SimulatedEtcd};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{Diagnosis, Effort, judge};
 use gatehouse_sim::fuzz::{
     FuzzProfile, SharedOrDisposableCluster, adapt_to_cluster, etcd_plan, generate_live_plan,
 };
@@ -19,8 +20,13 @@ use std::sync::Arc;
 
 /// Runs `plan` in the simulator, with the planted bug `bug` enabled if one is given. Then checks only the clients'
 /// requests and responses, as for a real Gatehouse cluster.
-fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
-    check(&client_history(plan, seed, bug), RuleSet::Gatehouse)
+fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Diagnosis {
+    check(client_history(plan, seed, bug), RuleSet::Gatehouse)
+}
+
+fn check(mut history: History, rules: RuleSet) -> Diagnosis {
+    history.header.rules = Some(rules);
+    judge(&history, Effort::Full)
 }
 
 fn client_history(plan: Plan, seed: u64, bug: Option<&str>) -> History {
@@ -57,7 +63,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
         }
         let mut history = client_history(plan, seed, bug);
         history.header.etcd = Some(SimulatedEtcd::new("", "", Vec::new()));
-        check(&history, RuleSet::Etcd)
+        check(history, RuleSet::Etcd)
     };
     let is_detected = |seed: &u64| {
         signatures(&check(*seed, Some(Bug::ClaimExpiryIgnored.slug())))
@@ -69,7 +75,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }
 
-fn signatures(report: &Report) -> Vec<&str> {
+fn signatures(report: &Diagnosis) -> Vec<&str> {
     report
         .findings
         .iter()

@@ -8,10 +8,10 @@
 mod size;
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::Diagnosis;
 use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{Effort, judge};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
@@ -260,18 +260,17 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             let file = tempfile::NamedTempFile::new()?;
             save_history(&file, &run.history)?;
             let stored = load_history(&file)?;
-            let diagnose = if brief {
-                Diagnosis::briefly
-            } else {
-                Diagnosis::of
-            };
-            assert_eq!(diagnose(&stored).finding, run.finding());
+            let effort = if brief { Effort::Brief } else { Effort::Full };
+            assert_eq!(judge(&stored, effort).verdict, run.verdict);
             // The checker derives these violations from the calls, so the simulator must not have recorded them.
             if let Some("P23" | "P30" | "P31" | "P35" | "P36") = run.verdict.property.as_deref() {
-                let recorded = stored.end().and_then(Result::err).map(|it| &it.property);
+                let recorded = stored
+                    .end()
+                    .and_then(Result::err)
+                    .and_then(|it| it.property.as_ref());
                 assert_ne!(recorded, run.verdict.property.as_ref());
             }
-            run.verdict = Diagnosis::briefly(&stored).finding.verdict;
+            run.verdict = judge(&stored, Effort::Brief).verdict;
             expect_detection(&scenario, &run, bug, &by)
         })
     })

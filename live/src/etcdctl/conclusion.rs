@@ -2,10 +2,10 @@
 //! of `gatehouse-live`: 1 if the finding was reproduced, 0 if not, 2 if the set-up failed, 5 if it cannot decide.
 
 use super::words::shell_quoted;
-use gatehouse_clients::findings::{PlanFailure, Severity};
 use gatehouse_judge::calls::Call;
-use gatehouse_judge::live::ViolationImpact::{DataDisclosed, UnauthorisedWrite, WrongRefusal};
 use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::verdict::ViolationImpact::{DataDisclosed, UnauthorisedWrite, WrongRefusal};
 use gatehouse_judge::words::op_name;
 
 /// Shell functions of every script. The script sets `expected` before it calls one of them.
@@ -44,7 +44,7 @@ pub(super) struct Conclusion {
 impl Conclusion {
     /// Returns the check that the server again wrongly allows or denies `call`, the script's last call. Returns `None`
     /// if `failure` is not such a decision.
-    pub(super) fn of_decision(failure: &PlanFailure, call: &Call<'_>) -> Option<Self> {
+    pub(super) fn of_decision(failure: &Verdict, call: &Call<'_>) -> Option<Self> {
         let denials = match call.op {
             Op::Login { .. } => &LOGIN_DENIAL[..],
             _ => &DENIALS[..],
@@ -53,9 +53,9 @@ impl Conclusion {
         let was_denied = denials
             .iter()
             .any(|denial| error.is_some_and(|error| error.contains(denial)));
-        let is_decision = match failure.severity {
-            Severity::Violation(WrongRefusal) => was_denied,
-            Severity::Violation(DataDisclosed | UnauthorisedWrite) => {
+        let is_decision = match failure.impact {
+            Some(WrongRefusal) => was_denied,
+            Some(DataDisclosed | UnauthorisedWrite) => {
                 !CONTENT_FINDINGS.contains(&failure.signature.as_str())
             }
             _ => false,

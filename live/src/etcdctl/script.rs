@@ -6,9 +6,9 @@ use super::words::{EtcdctlArgument, as_arguments, shell_quoted};
 use crate::agreement::MEMBER_AGREEMENT;
 use crate::namespace::ROOT;
 use crate::shrink::{FailedRun, recorded_calls};
-use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::calls::Call;
 use gatehouse_judge::record::{Op, Outcome, PasswordForm};
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const EMPTY_CLUSTER_CHECK: &str = "output=$(etcdctl \"--endpoints=$1\" get --fro
 ///
 /// # Errors
 /// Returns the reason if `etcdctl` cannot send one of the calls.
-pub(crate) fn script(run: &FailedRun, failure: &PlanFailure) -> Result<String, String> {
+pub(crate) fn script(run: &FailedRun, failure: &Verdict) -> Result<String, String> {
     let mut calls = recorded_calls(&run.history);
     let is_blamed = |call: &Call<'_>| run.verdict.calls.contains(&call.number);
     let decision = calls.iter().rposition(is_blamed).and_then(|last| {
@@ -46,7 +46,7 @@ pub(crate) fn script(run: &FailedRun, failure: &PlanFailure) -> Result<String, S
     });
     let mut lines = vec![
         "#!/bin/sh".to_owned(),
-        comment(&format!("Finding: {}", failure.headline)),
+        comment(&format!("Finding: {}", failure.cause_headline)),
         comment(&format!("In the test: {}", run.verdict.sentence)),
         comment("Run this on an empty cluster. It enables authentication, with weak passwords."),
         comment("Exit codes: 1 reproduced, 0 not reproduced, 2 the set-up failed, 5 undecided."),
@@ -162,10 +162,10 @@ fn command_line(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_clients::findings::Severity;
-    use gatehouse_judge::live::ViolationImpact;
+
     use gatehouse_judge::record::{Event, Header, History, HistoryEventKind};
-    use gatehouse_judge::verdict::Verdict;
+    use gatehouse_judge::verdict::ViolationImpact;
+
     use serde_json::{Value, json};
     use std::process::Command;
 
@@ -174,14 +174,12 @@ mod tests {
         script(&run_of(ops), &failure(ViolationImpact::DataDisclosed))
     }
 
-    fn failure(impact: ViolationImpact) -> PlanFailure {
-        PlanFailure {
-            verdict_headline: None,
-            conditions: gatehouse_clients::findings::RunConditions::default(),
+    fn failure(impact: ViolationImpact) -> Verdict {
+        Verdict {
             signature: "kv/permission".to_owned(),
-            severity: Severity::Violation(impact),
-            headline: "first line\necho second line".to_owned(),
-            verdict: Verdict::ok(),
+            impact: Some(impact),
+            cause_headline: "first line\necho second line".to_owned(),
+            ..Verdict::ok()
         }
     }
 
@@ -226,12 +224,12 @@ mod tests {
         }
         let events = events.into_iter().map(|what| Event { at_us: 0, what });
         FailedRun {
-            headline: None,
             history: History {
                 header: Header::new("test", 1),
                 events: events.collect(),
             },
-            verdict: Verdict::violation("P1", "'\n$(exit 9)".to_owned(), vec![ops.len() as u64]),
+            verdict: Verdict::violation("P1", "'\n$(exit 9)".to_owned())
+                .about(vec![ops.len() as u64]),
         }
     }
 

@@ -31,7 +31,6 @@ pub(crate) struct FailedRun {
     pub(crate) history: History,
     /// Description of the finding in this run, with the calls that show it.
     pub(crate) verdict: Verdict,
-    pub(crate) headline: Option<String>,
 }
 
 /// Runs candidate plans for the shrinker, and reports whether they reproduce the failure of the original plan.

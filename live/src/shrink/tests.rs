@@ -50,12 +50,12 @@ impl ShrinkCandidateRunner for FakeCluster {
         };
         let blamed = deleted.map(|position| position as u64 + 1);
         let run = FailedRun {
-            headline: None,
             history: History {
                 header: Header::new("fake", 3),
                 events: (1..).zip(ops).map(invoke).collect(),
             },
-            verdict: Verdict::violation("P1", String::new(), blamed.into_iter().collect()),
+            verdict: Verdict::violation("P1", String::new())
+                .about(Vec::from_iter(blamed.into_iter())),
         };
         Ok((is_exposed && self.exposed_runs % self.period == 1 % self.period).then_some(run))
     }

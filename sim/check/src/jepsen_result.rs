@@ -43,9 +43,7 @@ impl JepsenResult {
                 ..
             } = violation;
             let property = verdict.property.as_deref().unwrap_or_default();
-            let call = verdict
-                .sentence
-                .trim_start_matches(&format!("{headline}: "));
+            let call = &verdict.observation;
             let mut text = format!(
                 "violation {property}: {headline}\n    expected: {expected}\n    observed: {call}"
             );

@@ -48,16 +48,19 @@
 //! assert_eq!(verdict.calls, [1]);
 //! ```
 
+#![expect(
+    clippy::result_large_err,
+    reason = "a check returns its finding at most once"
+)]
+
 // Maps, random numbers and strings.
 mod support;
 pub mod text;
 
 // Verdicts.
 pub mod property;
+pub mod subjects;
 pub mod verdict;
-
-// A verdict with its subjects.
-pub mod finding;
 
 // Histories: their events, calls and files.
 pub mod record;
@@ -90,14 +93,16 @@ pub mod marks;
 pub mod synthetic;
 
 pub use generic::{jepsen, linearizability, objects};
-pub use judgement::{Diagnosis, verdict_of};
+pub use judgement::{Effort, judge, verdict_of};
 #[doc(hidden)]
 pub use model::{KeyRange, Refusal, has_duplicate_key};
 pub use record::files::history_file;
 #[doc(hidden)]
 pub use record::{calls, files::input_file, operations, words};
+pub use report::diagnosis::{Diagnosis, RevokedAccessStats};
+#[doc(hidden)]
+pub use report::explaining_calls::access_changes;
 pub use report::{coverage, summary};
-pub use rules::access::staleness::RevokedAccessStats;
 #[doc(hidden)]
 pub use rules::workloads;
 #[doc(hidden)]

@@ -2,6 +2,9 @@
 //! the committed log. Violations are grouped by their cause, and each cause is reported once. `docs/testing-etcd.md`
 //! has the limits of the checks, and the rule sets that say what etcd and Gatehouse may do.
 //!
+//! The verdict is `Undecided` if the history is malformed, or depends on something that it does not record, such as the
+//! claims of a JWT or the expiry of a lease. Events that members of Gatehouse recorded are ignored.
+//!
 //! # Checks
 //!
 //! | subject | rule |
@@ -81,7 +84,8 @@
 //! # Example
 //!
 //! ```
-//! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour, check};
+//! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
+//! use gatehouse_judge::{Effort, judge};
 //! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, HistoryEventKind};
 //!
 //! let (code, message) = ("InvalidArgument".into(), "etcdserver: revision of auth store is old".into());
@@ -90,25 +94,15 @@
 //!     HistoryEventKind::Return { call: 1, outcome: Outcome::Refused { code, message } },
 //! ];
 //! let events = events.into_iter().map(|what| Event { at_us: 0, what }).collect();
-//! let history = History { header: Header::new("example", 1), events };
+//! let mut history = History { header: Header::new("example", 1), events };
 //!
-//! assert_eq!(check(&history, RuleSet::Gatehouse).findings[0].signature, "token/old-auth-revision");
-//! assert_eq!(check(&history, RuleSet::Etcd).tolerated[&ToleratedServerBehaviour::OldAuthRevision], 1);
+//! history.header.rules = Some(RuleSet::Gatehouse);
+//! assert_eq!(judge(&history, Effort::Full).findings[0].signature, "token/old-auth-revision");
+//! history.header.rules = Some(RuleSet::Etcd);
+//! assert_eq!(judge(&history, Effort::Full).tolerated[&ToleratedServerBehaviour::OldAuthRevision], 1);
 //! ```
 
 pub use crate::record::RuleSet;
-pub use crate::report::cause_report::{Finding, Report, ViolationImpact};
-pub use crate::report::causes::{covers, is_known_signature};
+pub use crate::report::causes::{PLAN, STUCK, covers, is_known_signature};
+pub use crate::report::crash::{CRASH, crash_finding};
 pub use crate::report::tolerances::ToleratedServerBehaviour;
-
-use crate::judgement;
-use crate::record::History;
-
-/// Checks the clients' calls in `history` against the rule set `rules`, and returns a report with one violation for
-/// each cause. Events that members of Gatehouse recorded are ignored.
-///
-/// The verdict is `Undecided` if the history is malformed, or depends on something that it does not record, such as the
-/// claims of a JWT or the expiry of a lease.
-pub fn check(history: &History, rules: RuleSet) -> Report {
-    judgement::report(history, rules)
-}

@@ -30,7 +30,7 @@ struct RunJsonLine<'r> {
     wall_ms: u128,
     bug: Option<&'r str>,
     marks: &'r CoverageCounts,
-    exercised: &'r [&'static str],
+
     rules: &'r RuleCoverage,
     staleness_ms: u64,
     staleness_entries: u64,
@@ -109,7 +109,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         wall_ms: run.wall_time.as_millis(),
         bug: run.bug,
         marks: &run.marks,
-        exercised: &run.notes.exercised,
+
         rules: &run.notes.rules,
         staleness_ms: run.staleness.max_ms,
         staleness_entries: run.staleness.max_entries,
@@ -144,6 +144,7 @@ pub(crate) fn triage_of(run: &FinishedRun) -> BTreeMap<&str, Triage> {
     let etcd = run.history.header.etcd.as_ref();
     triage_all(
         &run.notes.failures,
+        &run.history,
         etcd.map(|etcd| etcd.versions()).as_deref(),
     )
 }

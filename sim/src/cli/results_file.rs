@@ -29,9 +29,7 @@ pub(crate) struct StoredRunResult {
     pub(crate) bug: Option<String>,
     pub(crate) verdict: VerdictKind,
     pub(crate) property: Option<String>,
-    sentence: String,
-    calls: Vec<u64>,
-    explanation: Vec<String>,
+    pub(crate) sentence: String,
     /// Path of the run's history, if it was stored.
     pub(crate) history: Option<PathBuf>,
     ops: u64,
@@ -78,8 +76,7 @@ impl StoredRunResult {
             verdict: verdict.kind,
             property: verdict.property,
             sentence: verdict.sentence,
-            calls: verdict.calls,
-            explanation: verdict.explanation,
+
             history: file,
             ops: history.events.iter().filter(is_call).count() as u64,
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
@@ -93,16 +90,6 @@ impl StoredRunResult {
             commit: header.commit.clone(),
             etcd: header.etcd.clone(),
             findings: Vec::new(),
-        }
-    }
-
-    pub(crate) fn verdict(&self) -> Verdict {
-        Verdict {
-            kind: self.verdict,
-            property: self.property.clone(),
-            sentence: self.sentence.clone(),
-            calls: self.calls.clone(),
-            explanation: self.explanation.clone(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! Extracts the data for the HTML report from the events of a run.
 
-use gatehouse_clients::findings::PlanFailure;
-use gatehouse_judge::live::Report;
+use gatehouse_clients::findings::Triage;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
     AnnotationKind, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, Op, Outcome,
@@ -26,18 +25,18 @@ pub(super) struct HtmlReportData {
     etcd: Option<String>,
     verdict: VerdictKind,
     property: Option<String>,
-    pub(super) sentence: String,
+    sentence: String,
     headline: String,
     /// Details of the verdict, which the report shows below its headline. Each element is a caption and its text.
     details: Vec<(String, String)>,
     explanation: Vec<String>,
     /// Numbers of the client calls that the checker's verdict names as part of the failure.
     named: Vec<u64>,
-    again: Vec<String>,
+
     pub(super) calls: Vec<HtmlReportCall>,
     members: Vec<MemberTimeline>,
     entries: Vec<HtmlReportLogEntry>,
-    pub(super) faults: Vec<(u64, String)>,
+    pub(super) faults: Vec<HtmlReportFault>,
     marks: CoverageCounts,
     /// Raft messages between members, or `None` if the history does not record them.
     messages: Option<Vec<RaftMessageGroup>>,
@@ -65,6 +64,22 @@ pub(super) struct HtmlReportCall {
     /// - for a call with a log entry, the index of that entry;
     /// - for any other call, such as a read, the member's applied index when it answered.
     index: Option<u64>,
+}
+
+/// A fault or a similar event: its time, its description, and what the summary of the run selects it by.
+#[derive(Serialize)]
+pub(super) struct HtmlReportFault(
+    pub(super) u64,
+    pub(super) String,
+    #[serde(skip)] pub(super) FaultSubject,
+);
+
+pub(super) enum FaultSubject {
+    Members(Vec<u64>),
+    /// A member starts without any applied entry.
+    EmptyStart,
+    /// The failure with which the run has ended.
+    Failure,
 }
 
 /// Changes of one member's state and leadership over time.
@@ -98,12 +113,7 @@ struct HtmlReportLogEntry {
 }
 
 impl HtmlReportData {
-    pub(super) fn of(
-        history: &History,
-        verdict: &Verdict,
-        report: Option<&Report>,
-        again: &[String],
-    ) -> HtmlReportData {
+    pub(super) fn of(history: &History, verdict: &Verdict, findings: &[Verdict]) -> HtmlReportData {
         let header = &history.header;
         let mut builder = HtmlReportDataBuilder::default();
         builder.members.resize_with(
@@ -122,16 +132,11 @@ impl HtmlReportData {
             ..
         } = builder;
         let mut summary = VerdictSummary::new(verdict, history);
-        let mut explanation = verdict.explanation.clone();
-        if let (Some(etcd), Some(report)) = (&header.etcd, report) {
-            for failure in PlanFailure::of_simulated_etcd(history, report).0 {
-                let advice = failure.triage(&etcd.versions()).advice;
-                let text = format!("{}: {advice}", failure.signature);
+        if let Some(etcd) = &header.etcd {
+            for finding in findings {
+                let advice = Triage::of_finding(finding, history, &etcd.versions()).advice;
+                let text = format!("{}: {advice}", finding.signature);
                 summary.details.push(("triage".to_owned(), text));
-                // The ending of an older history has no stack trace.
-                if failure.verdict.sentence == verdict.sentence {
-                    explanation = failure.verdict.explanation;
-                }
             }
         }
         let omitted = header.omitted.iter();
@@ -147,9 +152,9 @@ impl HtmlReportData {
             verdict: verdict.kind,
             property: verdict.property.clone(),
             sentence: verdict.sentence.clone(),
-            explanation,
+            explanation: verdict.explanation.clone(),
             named: verdict.calls.clone(),
-            again: again.to_vec(),
+
             calls,
             members,
             entries: entries.into_values().collect(),
@@ -199,7 +204,7 @@ struct HtmlReportDataBuilder {
     calls_by_request_id: BTreeMap<u64, u64>,
     members: Vec<MemberTimeline>,
     entries: BTreeMap<u64, HtmlReportLogEntry>,
-    faults: Vec<(u64, String)>,
+    faults: Vec<HtmlReportFault>,
     has_injected_fault: bool,
     messages: Option<Vec<RaftMessageGroup>>,
 }
@@ -229,13 +234,11 @@ impl HtmlReportDataBuilder {
                     0
                 };
                 self.add_state(at, state.member, state.index, revision);
-                self.faults.push((
-                    at,
-                    format!(
-                        "n{} installs a snapshot of index {}",
-                        state.member, state.index
-                    ),
-                ));
+                let text = format!(
+                    "n{} installs a snapshot of index {}",
+                    state.member, state.index
+                );
+                self.note(at, text, vec![state.member]);
             }
             HistoryEventKind::Reached {
                 member,
@@ -243,11 +246,15 @@ impl HtmlReportDataBuilder {
                 snapshot: true,
             } => {
                 let text = format!("n{member} installs a snapshot, and reaches index {index}");
-                self.faults.push((at, text));
+                self.note(at, text, vec![*member]);
             }
             HistoryEventKind::Started { member, index } => {
-                self.faults
-                    .push((at, format!("n{member} starts at index {index}")));
+                let subject = match index {
+                    0 => FaultSubject::EmptyStart,
+                    _ => FaultSubject::Members(vec![*member]),
+                };
+                let text = format!("n{member} starts at index {index}");
+                self.faults.push(HtmlReportFault(at, text, subject));
             }
             HistoryEventKind::Role {
                 member,
@@ -260,7 +267,7 @@ impl HtmlReportDataBuilder {
             }
             HistoryEventKind::Fault { what: event } => self.add_fault(at, event),
             HistoryEventKind::Healed if self.has_injected_fault => {
-                self.faults.push((at, "everything is healed".to_owned()));
+                self.note(at, "everything is healed".to_owned(), Vec::new());
             }
             HistoryEventKind::Annotations { annotations } => {
                 let scheduled = annotations.iter().filter(|it| {
@@ -271,13 +278,20 @@ impl HtmlReportDataBuilder {
                             | AnnotationKind::MessageHold
                     )
                 });
-                self.faults
-                    .extend(scheduled.map(|delay| (delay.from_us, delay.description.clone())));
-                self.faults.sort_by_key(|(at, _)| *at);
+                for delay in scheduled {
+                    let members = [delay.member].into_iter().chain(delay.to).collect();
+                    self.note(delay.from_us, delay.description.clone(), members);
+                }
+                self.faults.sort_by_key(|fault| fault.0);
             }
-            HistoryEventKind::Over { failure } => {
-                let failure = failure.iter().map(|failure| (at, failure.sentence.clone()));
-                self.faults.extend(failure);
+            HistoryEventKind::Over {
+                failure: Some(failure),
+            } => {
+                self.faults.push(HtmlReportFault(
+                    at,
+                    failure.sentence.clone(),
+                    FaultSubject::Failure,
+                ));
             }
             HistoryEventKind::Messages { messages } => {
                 let all = self.messages.get_or_insert_default();
@@ -306,7 +320,19 @@ impl HtmlReportDataBuilder {
             member.leads.push((at, false, 0));
         }
         self.has_injected_fault = true;
-        self.faults.push((at, description.to_owned()));
+        self.note(
+            at,
+            description.to_owned(),
+            FaultEvent::parse(description).members(),
+        );
+    }
+
+    fn note(&mut self, at: u64, description: String, members: Vec<u64>) {
+        self.faults.push(HtmlReportFault(
+            at,
+            description,
+            FaultSubject::Members(members),
+        ));
     }
 
     fn call(&mut self, number: u64) -> Option<&mut HtmlReportCall> {

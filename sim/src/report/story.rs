@@ -1,8 +1,10 @@
 //! Selects the most important calls and faults of a run, at most twelve, for the summary ("story") in the report.
 
-use super::data::{HtmlReportCall, HtmlReportData};
+use super::data::{FaultSubject, HtmlReportCall, HtmlReportData, HtmlReportFault};
+use gatehouse_judge::calls::is_plan_client;
 use gatehouse_judge::operations::{is_auth_change, may_write};
 use gatehouse_judge::record::Op;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use serde::Serialize;
 
@@ -21,41 +23,46 @@ pub(super) struct SummarisedCallOrFault {
     named: bool,
 }
 
-/// Selects the events for the short summary of a run, and returns them in time order. `named` holds the numbers of the
-/// calls that the checker's verdict blames. The summary contains:
+/// Selects the events for the short summary of a run, and returns them in time order. The summary contains:
 ///
 /// - the blamed calls;
 /// - the last few faults, auth changes and writes that began before the blamed calls ended;
 /// - the remaining calls, if there are only a few.
 pub(super) fn summary_events(
     data: &HtmlReportData,
-    named: &[u64],
-    member: Option<u64>,
+    verdict: &Verdict,
 ) -> Vec<SummarisedCallOrFault> {
     let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls
         .iter()
-        .partition(|call| named.contains(&call.number));
+        .partition(|call| verdict.calls.contains(&call.number));
     let ends = verdict_calls
         .iter()
         .map(|call| call.to.unwrap_or(call.from));
     let last = ends.max().unwrap_or(u64::MAX);
-    others.retain(|call| call.from <= last && is_from_plan_client(call));
+    others.retain(|call| call.from <= last && is_plan_client(&call.client));
     // A verdict that names no call is about a member, so only that member's faults are shown.
-    let member = member
-        .filter(|_| verdict_calls.is_empty())
-        .map(|member| format!("n{member}"));
-    let faults = data.faults.iter().filter(|(at, what)| {
-        // The initial start of a member is not of interest.
-        *at <= last
-            && !what.ends_with("starts at index 0")
-            && member.as_ref().is_none_or(|member| what.contains(member))
-    });
-    let mut faults = faults.rev().map(|(at, what)| {
+    let member = verdict
+        .subjects
+        .members
+        .first()
+        .filter(|_| verdict_calls.is_empty());
+    let faults = data
+        .faults
+        .iter()
+        .filter(|HtmlReportFault(at, _, subject)| {
+            *at <= last
+                && match subject {
+                    FaultSubject::Members(members) => member.is_none_or(|it| members.contains(it)),
+                    FaultSubject::EmptyStart => false,
+                    FaultSubject::Failure => true,
+                }
+        });
+    let mut faults = faults.rev().map(|HtmlReportFault(at, what, _)| {
         let step = SummarisedCallOrFault {
             at: words::seconds(*at),
             what: what.clone(),
-            named: *what == data.sentence,
+            named: *what == verdict.sentence,
         };
         (*at, step)
     });
@@ -85,14 +92,6 @@ pub(super) fn summary_events(
     steps.truncate(SUMMARY_EVENTS_MAX);
     steps.sort_by_key(|(at, _)| *at);
     steps.into_iter().map(|(_, step)| step).collect()
-}
-
-/// Whether the call was made by one of the clients that the plan defines.
-///
-/// This is false for the simulator's own calls, which set up the cluster and check its liveness. It is also false for
-/// the internal requests that a member makes while it executes a client's lock call.
-fn is_from_plan_client(call: &HtmlReportCall) -> bool {
-    call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }
 
 fn call_event(call: &HtmlReportCall, named: bool) -> (u64, SummarisedCallOrFault) {

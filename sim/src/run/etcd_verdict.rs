@@ -4,9 +4,9 @@ use super::cluster::MemberFailure;
 use crate::etcd::Etcd;
 use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
 use gatehouse_clients::plan::{EtcdLimit, Plan, scenarios};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::ClusterTiming;
+use gatehouse_judge::verdict::Verdict;
 
 /// Time that etcd may wait for its own timers before it responds, in milliseconds. The slowest looks for expired leases
 /// twice a second.
@@ -51,12 +51,12 @@ pub fn omitted_parts(plan: &Plan) -> Vec<String> {
 }
 
 /// Returns the verdict for a failure of an etcd process.
-pub(super) fn of_member(failure: MemberFailure) -> RunFinding {
+pub(super) fn of_member(failure: MemberFailure) -> Verdict {
     match failure {
         MemberFailure::Crash(member, exit) => {
             let sentence = format!("n{member} {}", exit.event);
-            let mut finding = RunFinding::stuck(sentence);
-            finding.verdict.explanation = exit.log;
+            let mut finding = Verdict::stuck(sentence);
+            finding.explanation = exit.log;
             finding.about_member(member)
         }
         MemberFailure::Settings(exit) => {
@@ -64,15 +64,15 @@ pub(super) fn of_member(failure: MemberFailure) -> RunFinding {
                 "etcd does not start with these settings: {}",
                 exit.log.last().unwrap_or(&exit.event)
             );
-            RunFinding::undecided(Property::Settings, sentence)
+            Verdict::undecided(Property::Settings, sentence)
         }
         MemberFailure::Host(error) => {
             let sentence = format!("this machine cannot run etcd: {error}");
-            RunFinding::undecided(Property::Host, sentence)
+            Verdict::undecided(Property::Host, sentence)
         }
         MemberFailure::Log(member, error) => {
             let sentence = format!("cannot read the write-ahead log of n{member}: {error}");
-            RunFinding::undecided(Property::History, sentence)
+            Verdict::undecided(Property::History, sentence)
         }
     }
 }

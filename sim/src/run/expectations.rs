@@ -3,10 +3,10 @@
 //! response.
 
 use gatehouse_clients::plan::{Plan, RunExpectations};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
+use gatehouse_judge::verdict::Verdict;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -155,7 +155,7 @@ pub(super) fn check(
     general: bool,
     history: &History,
     marks: &CoverageCounts,
-) -> Option<RunFinding> {
+) -> Option<Verdict> {
     // The section describes a run without chosen delays or crashes.
     if plan.variation.has_schedule() {
         return None;
@@ -170,10 +170,10 @@ pub(super) fn check(
             gap.duration.as_millis(),
             gap.call
         );
-        return Some(RunFinding::stuck(sentence).about(vec![gap.call]));
+        return Some(Verdict::stuck(sentence).about(vec![gap.call]));
     }
     let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
-    Some(RunFinding::undecided(Property::Coverage, shortfall))
+    Some(Verdict::undecided(Property::Coverage, shortfall))
 }
 
 #[cfg(test)]

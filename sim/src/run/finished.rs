@@ -3,8 +3,8 @@
 use super::recorder::RunDiagnostics;
 use gatehouse_clients::plan::ExpectedOutcome;
 use gatehouse_judge::RevokedAccessStats;
-use gatehouse_judge::finding::{RunFinding, SequenceStep};
-use gatehouse_judge::live::Report;
+use gatehouse_judge::subjects::SequenceStep;
+
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, Op, Outcome};
@@ -54,30 +54,9 @@ impl FinishedRun {
         self.history.header.run_name()
     }
 
-    /// Returns the verdict with its subjects.
-    pub fn finding(&self) -> RunFinding {
-        let mut finding = RunFinding::from(self.verdict.clone());
-        finding.subjects.clone_from(&self.notes.subjects);
-        finding
-    }
-
     /// Returns the step at which one of the plan's sequences failed.
     pub fn failed_step(&self) -> Option<&SequenceStep> {
-        self.notes.subjects.as_ref()?.step.as_ref()
-    }
-
-    /// Returns the checker's report, if this is a failed run on etcd.
-    pub fn report(&self) -> Option<&Report> {
-        self.notes.report.as_ref()
-    }
-
-    /// Returns the finding for each of the failures of a run on etcd.
-    pub fn findings_on_etcd(&self) -> Vec<RunFinding> {
-        let failures = self.notes.failures.iter();
-        let report = self.report();
-        failures
-            .filter_map(|it| Some(report?.with_subjects(&it.verdict, &self.history)))
-            .collect()
+        self.verdict.subjects.step.as_ref()
     }
 
     /// Makes the failure with this signature the run's verdict, if the run has such a failure.
@@ -88,12 +67,7 @@ impl FinishedRun {
             .position(|failure| failure.signature == signature)
         {
             failures[..=at].rotate_right(1);
-            self.verdict = failures[0].verdict.clone();
-            self.notes.subjects = self
-                .findings_on_etcd()
-                .into_iter()
-                .next()
-                .and_then(|it| it.subjects);
+            self.verdict = failures[0].clone();
         }
     }
 

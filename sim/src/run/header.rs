@@ -5,9 +5,9 @@ use super::{RunOptions, etcd_verdict, faults};
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{ClusterSpec, NetworkSpec, Plan, RunVariation, SimpleTokenConfig};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Header, RuleSet};
+use gatehouse_judge::verdict::Verdict;
 use serde_json::json;
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
@@ -60,7 +60,7 @@ pub(super) fn header(
 }
 
 /// Lists the settings of `plan` that differ from the defaults, if `finding` can depend on them.
-pub fn settings(plan: &Plan, finding: &RunFinding) -> Vec<String> {
+pub fn settings(plan: &Plan, finding: &Verdict) -> Vec<String> {
     let mut settings = Vec::new();
     // A sequence chooses its own.
     if finding.is_ok() || finding.property() == Some(Property::P34) {

@@ -3,11 +3,11 @@
 
 use super::options::RunOptions;
 use super::recorder::RunDiagnostics;
-use gatehouse_clients::findings::PlanFailure;
-use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::verdict::Verdict;
+
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;
-use gatehouse_judge::{Diagnosis, RevokedAccessStats};
+use gatehouse_judge::{Diagnosis, Effort, RevokedAccessStats};
 use std::thread;
 
 /// Stack size of the checker thread. The checker's linearizability search recurses deeply.
@@ -18,41 +18,40 @@ pub(super) fn judge(
     history: &History,
     options: &RunOptions,
     notes: &mut RunDiagnostics,
-) -> (RunFinding, RevokedAccessStats) {
-    let checked = run_checker(|| {
-        let found = match options.brief {
-            true => Diagnosis::briefly(history),
-            false => Diagnosis::of(history),
-        };
-        notes
-            .tolerated
-            .extend(found.report.iter().flat_map(|it| &it.tolerated));
-        if let Some(report) = found.report.filter(|_| !found.finding.is_ok()) {
-            let report = notes.report.insert(report);
-            (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);
-        }
-        notes.rules = found.coverage;
-        (found.finding, found.staleness)
-    });
-    checked.unwrap_or_else(|failed| {
-        notes.other_failure = options.etcd.as_ref().map(|_| failed.verdict.clone());
-        (failed, RevokedAccessStats::default())
-    })
+) -> (Verdict, RevokedAccessStats) {
+    let effort = if options.brief {
+        Effort::Brief
+    } else {
+        Effort::Full
+    };
+    let found = run_checker(|| gatehouse_judge::judge(history, effort));
+    (notes.failures, notes.other_failure) = (found.findings, found.other_failure);
+    (notes.tolerated, notes.rules) = (found.tolerated, found.coverage);
+    (found.verdict, found.staleness)
 }
 
 /// Runs `check` on a thread whose stack is large enough for the linearizability search. If it panics, the result is the
 /// verdict "undecided".
-fn run_checker<T: Send>(check: impl FnOnce() -> T + Send) -> Result<T, RunFinding> {
-    let failed = |sentence: String| RunFinding::undecided(Property::Judge, sentence);
+fn run_checker(check: impl FnOnce() -> Diagnosis + Send) -> Diagnosis {
+    let failed = |sentence: String| {
+        let verdict = Verdict::undecided(Property::Judge, sentence);
+        Diagnosis {
+            other_failure: Some(verdict.clone()),
+            verdict,
+            ..Diagnosis::default()
+        }
+    };
     thread::scope(|scope| {
         let thread = thread::Builder::new()
             .name("judge".to_owned())
             .stack_size(CHECKER_STACK);
-        let handle = thread.spawn_scoped(scope, check);
-        let handle =
-            handle.map_err(|error| failed(format!("cannot start the checker thread: {error}")))?;
-        handle
-            .join()
-            .map_err(|_| failed("the checker panicked; see stderr".to_owned()))
+        match thread
+            .spawn_scoped(scope, check)
+            .map(|handle| handle.join())
+        {
+            Ok(Ok(found)) => found,
+            Ok(Err(_)) => failed("the checker panicked; see stderr".to_owned()),
+            Err(error) => failed(format!("cannot start the checker thread: {error}")),
+        }
     })
 }

@@ -13,7 +13,7 @@ mod credentials;
 mod delay_points;
 mod delay_windows;
 mod etcd_verdict;
-mod exercised;
+
 mod expectations;
 mod faults;
 mod finished;
@@ -39,7 +39,7 @@ pub use batch::{RunSpec, run_all, run_each};
 pub use caveats::Caveats;
 pub use credentials::password::PASSWORD_MARKER;
 pub use etcd_verdict::omitted_parts;
-pub use exercised::PROPERTY_SITUATIONS;
+
 pub use finished::FinishedRun;
 pub use header::{COMMIT, plan_hash, settings};
 pub use options::RunOptions;
@@ -50,8 +50,8 @@ pub use recorder::{
 use gatehouse::planted::Bug;
 use gatehouse::platform::links;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
+use gatehouse_judge::verdict::Verdict;
 use simulation::Simulation;
 use std::sync::Arc;
 use std::time::Instant;
@@ -79,7 +79,6 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         marks.clear();
     } else {
         marks.extend(gatehouse_judge::marks::count(&history));
-        notes.exercised = exercised::exercised(plan, &history, &marks);
     }
     notes.order = observed_order::read(plan, &history, &notes);
     if let Some((wanted, observed)) = plan.variation.order.as_ref().zip(notes.order.as_ref()) {
@@ -97,8 +96,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         let gap = hold.or_else(|| cell_proof::gap(plan, &history, &mut notes));
         // Like `[expect]`, holds and cells describe a run without a chosen schedule.
         if let Some(sentence) = gap.filter(|_| !plan.variation.has_schedule()) {
-            record.finding =
-                (record.finding).or(RunFinding::undecided(Property::Coverage, sentence));
+            record.finding = (record.finding).or(Verdict::undecided(Property::Coverage, sentence));
         }
         if options.checks_steps() {
             record.finding = record
@@ -111,15 +109,15 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     if let Some(over) = history.events.last_mut() {
         over.at_us = record.elapsed.as_micros().try_into().unwrap_or(u64::MAX);
     }
-    let (finding, staleness) = judge::judge(&history, options, &mut notes);
-    notes.settings = header::settings(plan, &finding);
-    notes.subjects = finding.subjects;
+    let (verdict, staleness) = judge::judge(&history, options, &mut notes);
+    notes.settings = header::settings(plan, &verdict);
+
     notes.cpu_time = cpu_time::since_last_call();
     FinishedRun {
         scenario: plan.name.clone(),
         seed,
         bug: bug.map(Bug::slug),
-        verdict: finding.verdict,
+        verdict,
         trace_hash: record.trace.digest(),
         trace: record.trace.take_lines(),
         ops: record.calls,

@@ -3,20 +3,18 @@
 use super::time_limit;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::calls::{self, Call};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::{History, Op, Outcome};
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeMap;
 
 const NAMED_CALLS_MAX: usize = 4;
 
 /// Extends `finding` if its run is stuck or has reached its time limit, and it blames no call. The open calls become only related subjects, because any of them
 /// may be a victim, and a smaller plan may be stuck in another.
-pub(super) fn add(finding: &mut RunFinding, plan: &Plan, history: &History) {
-    let verdict = &finding.verdict;
-    let is_unfinished =
-        verdict.kind == VerdictKind::Stuck || verdict.sentence.starts_with(time_limit::SENTENCE);
-    if !is_unfinished || !verdict.calls.is_empty() {
+pub(super) fn add(finding: &mut Verdict, plan: &Plan, history: &History) {
+    if finding.kind != VerdictKind::Stuck && finding.signature != time_limit::SIGNATURE
+        || !finding.calls.is_empty()
+    {
         return;
     }
     let mut calls = calls::read(history);
@@ -24,7 +22,7 @@ pub(super) fn add(finding: &mut RunFinding, plan: &Plan, history: &History) {
         call.client == "setup" || plan.clients.iter().any(|it| it.is_called(call.client))
     });
     let open = Vec::from_iter(calls.values().filter(|call| call.outcome.is_none()));
-    let (sentence, subjects) = (&mut finding.verdict.sentence, &mut finding.subjects);
+
     for call in open.iter().take(NAMED_CALLS_MAX) {
         let holder = holder(&calls, call);
         let awaited = match holder {
@@ -36,14 +34,13 @@ pub(super) fn add(finding: &mut RunFinding, plan: &Plan, history: &History) {
             }
             None => format!("a response from n{}", call.member),
         };
-        *sentence += &format!("; {call} waits for {awaited}");
-        if let Some(subjects) = subjects {
-            subjects.related_calls.push(call.number);
-            (subjects.related_calls).extend(holder.map(|(_, held)| held.number));
-        }
+        finding.add_remark(&format!("{call} waits for {awaited}"));
+        let related = &mut finding.subjects.related_calls;
+        related.push(call.number);
+        related.extend(holder.map(|(_, held)| held.number));
     }
     if open.len() > NAMED_CALLS_MAX {
-        *sentence += &format!("; {} calls are open in all", open.len());
+        finding.add_remark(&format!("{} calls are open in all", open.len()));
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::etcd::Etcd;
 use gatehouse::observer::Observer;
 use gatehouse::planted::Bug;
-use gatehouse_clients::findings::PLAN;
+use gatehouse_judge::live::PLAN;
 use gatehouse_judge::live::covers;
 use std::sync::Arc;
 use std::time::Duration;

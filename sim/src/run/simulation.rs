@@ -11,9 +11,9 @@ use crate::sequences;
 use crate::support::captured_log::{self, CapturedLog};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::plan::{ExtraCheck, Plan};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_madsim::syscall_shim;
 use std::any::Any;
 use std::sync::Arc;
@@ -111,11 +111,11 @@ impl<'r> Simulation<'r> {
             let sentence = format!(
                 "the run recorded more than {EVENTS_MAX} events, which is too many to check"
             );
-            record.report(RunFinding::undecided(Property::History, sentence));
+            record.report(Verdict::undecided(Property::History, sentence));
         }
         // These failures end a run, and no call explains them.
         if let Some(Property::P17 | Property::P22 | Property::P32) = record.finding.property() {
-            record.finding.verdict.explanation.extend(self.log.tail());
+            record.finding.explanation.extend(self.log.tail());
         }
         // The probes say nothing about a cluster whose processes could not run.
         if let Some(failure) = process_failure {
@@ -170,7 +170,7 @@ fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
 /// - "stuck" if madsim aborted the run because of a deadlock, or if a task loops without yielding;
 /// - "stuck" or "undecided" at the time limit;
 /// - "violation" if the server or the simulator's own code panicked.
-fn of_panic(plan: &Plan, recorder: &HistoryRecorder, payload: &(dyn Any + Send)) -> RunFinding {
+fn of_panic(plan: &Plan, recorder: &HistoryRecorder, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
         .or_else(|| payload.downcast_ref::<&str>().copied())
@@ -178,10 +178,10 @@ fn of_panic(plan: &Plan, recorder: &HistoryRecorder, payload: &(dyn Any + Send))
     if text.starts_with(TIME_LIMIT_PANIC) {
         time_limit::finding(plan, recorder.delayed_time())
     } else if text.starts_with(watchdog::LOOP_MESSAGE) {
-        RunFinding::stuck(text.to_owned())
+        Verdict::stuck(text.to_owned())
     } else if text.starts_with(DEADLOCK_PANIC) {
-        RunFinding::stuck("deadlock: all tasks are blocked and no timer is pending".to_owned())
+        Verdict::stuck("deadlock: all tasks are blocked and no timer is pending".to_owned())
     } else {
-        RunFinding::violation(Property::Panic, format!("panic: {text}"))
+        Verdict::violation(Property::Panic, format!("panic: {text}"))
     }
 }

@@ -5,15 +5,15 @@
 
 use super::recorder::RunDiagnostics;
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, TIMEOUT_MS};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, Op, Outcome};
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::{calls, words};
 use std::collections::BTreeSet;
 
 /// Returns the first unmet expectation. Lists all of them in `notes`, and the steps that tested nothing.
-pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> RunFinding {
+pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> Verdict {
     let steps = outcomes(plan, history, notes);
     let cancelled = steps
         .iter()
@@ -28,7 +28,7 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
         ) && !it.has_succeeded()
             && (!succeeded.contains(&(it.client, it.position)) || it.is_lost_repetition())
     }));
-    let (mut finding, mut tested) = (RunFinding::default(), BTreeSet::new());
+    let (mut finding, mut tested) = (Verdict::default(), BTreeSet::new());
     let mut untested = Vec::new();
     for it in &steps {
         match it.step.when.expect.zip(it.outcome) {
@@ -54,7 +54,7 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
                         "the `expect` of {} was not checked: {reason}",
                         it.name(plan)
                     );
-                    finding = RunFinding::undecided(Property::Coverage, sentence);
+                    finding = Verdict::undecided(Property::Coverage, sentence);
                 }
                 untested.push((it, reason));
             }
@@ -239,7 +239,7 @@ impl StepOutcome<'_> {
         }
     }
 
-    fn violation(&self, expected: ExpectedOutcome, notes: &mut RunDiagnostics) -> RunFinding {
+    fn violation(&self, expected: ExpectedOutcome, notes: &mut RunDiagnostics) -> Verdict {
         let (client, call, number) = (self.client, self.call, self.position.1 + 1);
         let op = words::describe_op(&self.step.op);
         let expects = format!("expects the outcome \"{}\" for {op}", expected.name());
@@ -249,6 +249,6 @@ impl StepOutcome<'_> {
         let sentence = format!(
             "client \"{client}\", call {call}: the scenario {expects}, but the call was {outcome}"
         );
-        RunFinding::violation(Property::Scenario, sentence).about(vec![call])
+        Verdict::violation(Property::Scenario, sentence).about(vec![call])
     }
 }

@@ -2,31 +2,39 @@
 
 use super::probes::liveness::LivenessCheckTimeouts;
 use gatehouse_clients::plan::{Plan, TIMEOUT_MS};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Op, V2Ask};
+use gatehouse_judge::verdict::Verdict;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub(super) const SENTENCE: &str = "the run did not finish";
+pub(super) const SIGNATURE: &str = "run/time-limit";
 
 /// `delayed` is the time for which the simulator has delayed a member or a call.
-pub(super) fn finding(plan: &Plan, delayed: Duration) -> RunFinding {
+pub(super) fn finding(plan: &Plan, delayed: Duration) -> Verdict {
+    let signature = SIGNATURE.to_owned();
+    Verdict {
+        signature,
+        ..classify(plan, delayed)
+    }
+}
+
+fn classify(plan: &Plan, delayed: Duration) -> Verdict {
     let limit = plan.limit_ms;
-    let sentence = format!("{SENTENCE} within {limit} ms of virtual time (limit_ms)");
+    let sentence = format!("the run did not finish within {limit} ms of virtual time (limit_ms)");
     if let Some(problem) = plan.unsuitable_setting() {
-        return RunFinding::undecided(Property::P17, format!("{sentence}; {problem}"));
+        return Verdict::undecided(Property::P17, format!("{sentence}; {problem}"));
     }
     let needed =
         Duration::from_millis(needed_ms(plan, delayed)) + LivenessCheckTimeouts::of(plan).service;
     if needed < Duration::from_millis(limit) {
-        return RunFinding::stuck(sentence);
+        return Verdict::stuck(sentence);
     }
     let advice = format!(
         "the steps with their pauses and timeouts, and the final check, can take {} ms, so raise limit_ms",
         needed.as_millis()
     );
-    RunFinding::undecided(Property::P17, format!("{sentence}; {advice}"))
+    Verdict::undecided(Property::P17, format!("{sentence}; {advice}"))
 }
 
 /// Returns the time that a correct cluster may need before the liveness check, and for the delays that outlast the clients.
@@ -148,7 +156,7 @@ mod tests {
                 &toml::from_str(&text).unwrap(),
                 Duration::from_secs(delayed_s),
             );
-            assert_eq!(found.verdict.kind, kind, "{text}");
+            assert_eq!(found.kind, kind, "{text}");
         }
     }
 }

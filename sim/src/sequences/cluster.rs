@@ -10,8 +10,9 @@ use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with_wait_callback};
 use gatehouse::state::PasswordHash;
-use gatehouse_judge::finding::{RunFinding, SequenceStep};
 use gatehouse_judge::property::Property;
+use gatehouse_judge::subjects::SequenceStep;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_madsim::{CLIENT_PORT, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -229,7 +230,7 @@ impl SequenceCluster {
     }
 
     /// Frees the machines' memory, and adds the steps to an error in `checked` or of a self-check.
-    pub(super) async fn finish(&mut self, checked: Checked) -> Result<(), RunFinding> {
+    pub(super) async fn finish(&mut self, checked: Checked) -> Result<(), Verdict> {
         self.members.iter_mut().for_each(SequenceMember::crash);
         // The executor drops killed tasks only when it next runs.
         sleep(Duration::from_millis(1)).await;
@@ -244,12 +245,12 @@ impl SequenceCluster {
             (Ok(()), Some(problem)) => format!("in {name}, {problem}"),
             (Ok(()), None) => return Ok(()),
         };
-        let mut finding = RunFinding::violation(Property::P34, sentence);
-        finding.subjects.get_or_insert_default().step = failed_step;
+        let mut finding = Verdict::violation(Property::P34, sentence);
+        finding.subjects.step = failed_step;
         let shown = (1..)
             .zip(&self.steps)
             .skip(number.saturating_sub(STEPS_SHOWN));
-        finding.verdict.explanation = shown
+        finding.explanation = shown
             .map(|(at, step)| format!("step {at}: {step}"))
             .collect();
         Err(finding)

@@ -38,8 +38,8 @@ use checked::Checked;
 use cluster::SequenceCluster;
 use gatehouse_clients::plan::{ExtraCheck, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
+use gatehouse_judge::verdict::Verdict;
 use madsim::runtime::Runtime;
 pub use recoveries::RECOVERY_SEEDS;
 use tracing::{Dispatch, Level};
@@ -53,7 +53,7 @@ pub(super) fn simulate(
     plan: &Plan,
     seed: u64,
     output: Option<Dispatch>,
-) -> (Result<(), RunFinding>, u64) {
+) -> (Result<(), Verdict>, u64) {
     let log = CapturedLog::default();
     let level = match check {
         ExtraCheck::JwtSequence | ExtraCheck::PeerSequence => Level::DEBUG,
@@ -84,7 +84,7 @@ pub(super) fn simulate(
             _ => unreachable!("the check is not a sequence"),
         };
         cluster.finish(checked).await.map_err(|mut finding| {
-            finding.verdict.explanation.extend(log.tail());
+            finding.explanation.extend(log.tail());
             finding
         })
     });

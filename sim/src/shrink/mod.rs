@@ -15,13 +15,12 @@
 //! earlier.
 
 mod premises;
-mod signature;
 
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_clients::reduce::{removal, simplification};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-pub(crate) use signature::FailureSignature;
+
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +56,12 @@ pub struct MinimisedPlan {
 /// plan would exercise even fewer.
 pub fn can_shrink(run: &FinishedRun) -> bool {
     is_failure(&run.verdict)
+}
+
+/// Whether two runs have failed in the same way.
+pub(crate) fn is_same_failure(one: &Verdict, other: &Verdict) -> bool {
+    (one.kind, &one.property, &one.signature, one.impact)
+        == (other.kind, &other.property, &other.signature, other.impact)
 }
 
 /// Like [`can_shrink`], if only the verdict is known.
@@ -98,15 +103,9 @@ pub fn shrink(
         max_gap_ms: plan.expect.max_gap_ms,
         ..RunExpectations::default()
     };
-    let finding = run
-        .notes
-        .failures
-        .first()
-        .map(|failure| failure.signature.clone());
-    let finding = finding.unwrap_or_default();
+    let finding = run.verdict.signature.clone();
     let mut minimiser = PlanMinimiser {
-        signature: FailureSignature::of(&run),
-        finding: finding.clone(),
+        original: run.verdict.clone(),
         plan,
         run,
         options: options.clone(),
@@ -147,11 +146,8 @@ struct PlanMinimiser<'s> {
     plan: Plan,
     /// A run of `plan` in which the failure occurred.
     run: FinishedRun,
-    /// Signature of the original failure: its kind of verdict, its violated property, and the call or message that it
-    /// concerns. A smaller plan is accepted only if its failure has the same signature.
-    signature: FailureSignature,
-    /// Signature of the finding to keep, because a run on etcd can have several. Empty for a run on Gatehouse.
-    finding: String,
+    /// The original failure. A smaller plan is accepted only if it [has the same one](is_same_failure).
+    original: Verdict,
     options: RunOptions,
     jobs: usize,
     /// Returns `true` when the time limit is reached. Called after each run.
@@ -273,7 +269,7 @@ impl PlanMinimiser<'_> {
         run_each(valid.len() * seeds_per_plan, work, self.jobs, |mut run| {
             let candidate = &valid[run_count / seeds_per_plan].1;
             run_count += 1;
-            run.focus_on(&self.finding);
+            run.focus_on(&self.original.signature);
             if self.has_same_failure(&run) && !self.has_new_mistake(candidate, &run) {
                 found = Some(run);
             }
@@ -326,13 +322,13 @@ impl PlanMinimiser<'_> {
                 return false;
             }
             let mut run = run::run(plan, self.run.seed.wrapping_add(offset), &self.options);
-            run.focus_on(&self.finding);
+            run.focus_on(&self.original.signature);
             self.runs += 1;
             self.has_same_failure(&run)
         })
     }
 
     fn has_same_failure(&self, run: &FinishedRun) -> bool {
-        FailureSignature::of(run) == self.signature
+        is_same_failure(&run.verdict, &self.original)
     }
 }

@@ -6,7 +6,7 @@
 use crate::run::FinishedRun;
 use gatehouse_clients::plan::{ExpectedOutcome, Fault, FaultKind, Plan, PlanStep};
 use gatehouse_judge::record::Op;
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict::VerdictKind;
 
 pub(super) fn without_expectations(plan: &Plan) -> Plan {
     let mut general = plan.clone();
@@ -70,8 +70,8 @@ pub(super) fn are_kept(plan: &Plan, candidate: &Plan) -> bool {
 
 /// Returns the failure of the set-up or of the final checks, which a violation may hide.
 pub(super) fn recorded_failure(run: &FinishedRun) -> Option<(VerdictKind, Option<String>)> {
-    let verdict = Verdict::from(run.history.end()?.err()?);
-    Some((verdict.kind, verdict.property))
+    let verdict = run.history.end()?.err()?;
+    Some((verdict.kind, verdict.property.clone()))
 }
 
 /// Whether a failure of the final checks in `candidate` must be the server's, although `plan` has none of that `kind`.

@@ -10,7 +10,7 @@ mod significance;
 pub use significance::BranchComparison;
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
-use crate::shrink::{FailureSignature, can_shrink};
+use crate::shrink::{can_shrink, is_same_failure};
 use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind, Op};
@@ -155,7 +155,7 @@ pub fn explain(
     let mut search = FailureCausingEventSearch::new(&mut runner);
     // A sequence has a simulation of its own, which no branch changes.
     let (mut inevitable, mut decisive) = (0, None);
-    if original.finding().property() != Some(Property::P34) {
+    if original.verdict.property() != Some(Property::P34) {
         inevitable = search.find_decisive_event(detected, events.len());
         decisive = search.find_confirmed_event(inevitable);
     }
@@ -195,7 +195,6 @@ fn recorded_events(run: &FinishedRun) -> &[Event] {
             event.what,
             HistoryEventKind::Messages { .. }
                 | HistoryEventKind::Annotations { .. }
-                | HistoryEventKind::Found { .. }
                 | HistoryEventKind::Workload { .. }
                 | HistoryEventKind::Over { .. }
         )
@@ -274,7 +273,7 @@ impl<'r> ClientCallPosition<'r> {
 /// Details of a run's failure that are used to decide whether a rerun fails in the same way.
 struct FailureFingerprint<'r> {
     run: &'r FinishedRun,
-    signature: FailureSignature,
+
     /// The first call that the checker's verdict lists as part of the failure.
     call: Option<ClientCallPosition<'r>>,
     /// Virtual time at which the failure became visible, in microseconds. This is the last time at which one of the
@@ -292,18 +291,13 @@ impl<'r> FailureFingerprint<'r> {
             matches!(&event.what, HistoryEventKind::Invoke { call, .. } | HistoryEventKind::Return { call, .. } if named.contains(call))
         });
         let at_us = last.or(events.last()).map_or(0, |event| event.at_us);
-        let signature = FailureSignature::of(run);
-        FailureFingerprint {
-            run,
-            signature,
-            call,
-            at_us,
-        }
+
+        FailureFingerprint { run, call, at_us }
     }
 
     fn recurs_in(&self, run: &FinishedRun) -> bool {
         let other = FailureFingerprint::of(run);
-        self.signature == other.signature && self.call == other.call
+        is_same_failure(&self.run.verdict, &run.verdict) && self.call == other.call
     }
 }
 

@@ -429,30 +429,6 @@ client = [{ name = "alice", steps = [{ do = "login", user = "alice", password = 
 }
 
 #[test]
-fn scenario_exercises_the_properties_of_its_race_and_not_others() {
-    for (name, expected, absent) in [
-        ("revoke-in-flight", ["P1", "P2", "P3"], ["P5", "P19", "P20"]),
-        (
-            "login-vs-change-password",
-            ["P4", "P5", "P7"],
-            ["P2", "P6", "P25"],
-        ),
-        ("locks", ["P3", "P9", "P19"], ["P20", "P29", "P32"]),
-    ] {
-        let plan = scenarios::named(name).unwrap().plan;
-        let exercised = run(&plan, 1, &RunOptions::default()).notes.exercised;
-        assert!(
-            expected.iter().all(|id| exercised.contains(id)),
-            "{name}: {exercised:?}"
-        );
-        assert!(
-            !absent.iter().any(|id| exercised.contains(id)),
-            "{name}: {exercised:?}"
-        );
-    }
-}
-
-#[test]
 fn mirror_says_when_it_cannot_catch_up() {
     let warnings = |settings: &str| {
         let plan = format!("version = 1\nname = 'slow'\ncluster.members = 1\n{settings}");

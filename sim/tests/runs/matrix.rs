@@ -3,10 +3,10 @@
 use super::revocation_table;
 use super::size::thorough;
 use gatehouse::planted::Bug;
-use gatehouse_judge::Diagnosis;
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{Effort, judge};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::matrix::{self, Cell, Credential, Phase};
 use gatehouse_sim::plan::Plan;
@@ -159,7 +159,7 @@ fn slice_passes_and_the_checker_judges_each_decision() {
             return ControlFlow::Continue(());
         }
         for history in histories {
-            let verdict = Diagnosis::briefly(&history).finding.verdict;
+            let verdict = judge(&history, Effort::Brief).verdict;
             // The manual lets a member answer a local call from any state that it had, so only its record is wrong.
             let is_noticed = verdict
                 .sentence
@@ -219,7 +219,7 @@ fn error_that_stands_for_a_decision_is_judged() {
                 *outcome = error.clone();
             }
         }
-        let verdict = Diagnosis::briefly(&history).finding.verdict;
+        let verdict = judge(&history, Effort::Brief).verdict;
         assert_eq!(verdict.property.as_deref(), Some(property), "{name}");
     }
 }
@@ -255,7 +255,7 @@ fn each_member_must_record_a_v2_change_with_its_caller() {
                 *lines = edited.collect();
             }
         }
-        let verdict = Diagnosis::briefly(&history).finding.verdict;
+        let verdict = judge(&history, Effort::Brief).verdict;
         assert_eq!(verdict.property.as_deref(), Some("P24"), "{members:?}");
     }
 }

@@ -4,7 +4,7 @@ use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::history_file::load_history_from;
 use gatehouse_judge::verdict_of;
-use gatehouse_sim::report::{page, story};
+use gatehouse_sim::report::{RunPage, story};
 use gatehouse_sim::run::{RunOptions, run};
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,9 @@ fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, gatehouse_sim::run::FinishedR
     };
     let run = run(plan, 1, &options);
     let again = ["cargo run -- replay x".to_owned()];
-    (page(&run.history, &run.verdict, &again), run)
+    let mut page = RunPage::new(&run.history, &run.verdict, &[]);
+    page.again = again.to_vec();
+    (page.to_html(), run)
 }
 
 pub(super) fn embedded_data(page: &str) -> serde_json::Value {
@@ -54,7 +56,7 @@ fn html_report_is_built_for_a_history_without_raft_messages() {
     let bytes = include_bytes!("../../judge/src/record/files/history_file/testdata/short.jsonl");
     let read = load_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
     let history = read.unwrap();
-    let page = page(&history, &verdict_of(&history), &[]);
+    let page = RunPage::new(&history, &verdict_of(&history), &[]).to_html();
     assert!(page.contains(r#""messages":null"#));
 }
 

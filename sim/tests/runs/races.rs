@@ -5,7 +5,7 @@ use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_judge::record::HistoryEventKind;
-use gatehouse_sim::report::{page, race};
+use gatehouse_sim::report::{RunPage, race};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::LazyLock;
 
@@ -35,7 +35,8 @@ struct DiagramStep {
 }
 
 fn diagram(run: &FinishedRun) -> Vec<DiagramStep> {
-    let mut data = super::pages::embedded_data(&page(&run.history, &run.finding(), &[]));
+    let mut data =
+        super::pages::embedded_data(&RunPage::new(&run.history, &run.verdict, &[]).to_html());
     serde_json::from_value(data["race"].take()).unwrap()
 }
 
@@ -94,7 +95,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         .filter_map(|(bug, expected)| Some((built(bug)?, expected)));
     for (bug, expected) in rows.take(thorough(8, usize::MAX)) {
         let run = failing_run(bug);
-        let lines = race(&run.history, &run.finding());
+        let lines = race(&run.history, &run.verdict);
         assert!(lines.len() <= 9, "{bug:?}: {lines:#?}");
         for part in expected {
             assert!(
@@ -114,7 +115,7 @@ fn race_of_a_providers_token_has_the_deletion_of_its_user() {
     let mut plan = cell.unwrap().plan();
     plan.bug = Some("provider-token/c".to_owned());
     let run = run(&plan.into(), 1, &RunOptions::default());
-    let lines = race(&run.history, &run.finding());
+    let lines = race(&run.history, &run.verdict);
     assert!(lines.concat().contains("user-delete alice"), "{lines:#?}");
 }
 
@@ -127,7 +128,7 @@ fn race_leaves_out_the_calls_and_delays_of_other_clients() {
         ("disable-keeps-tokens/b", "proposing the write"),
     ] {
         let run = failing_run(built(bug).unwrap());
-        let lines = race(&run.history, &run.finding());
+        let lines = race(&run.history, &run.verdict);
         assert!(!lines.concat().contains(other), "{bug:?}: {lines:#?}");
     }
 }
@@ -150,10 +151,7 @@ fn failure_without_a_call_lists_what_the_members_logged() {
 #[test]
 fn v2_finding_names_the_call_that_has_no_place() {
     let run = failing_run(Bug::V2DecidedByReceiver);
-    let named = format!(
-        "(call {}) has no place",
-        run.finding().subjects.unwrap().calls[0]
-    );
+    let named = format!("(call {}) has no place", run.verdict.subjects.calls[0]);
     assert!(run.verdict.sentence.contains(&named), "{}", run.verdict);
 }
 
@@ -167,7 +165,7 @@ fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
         )
     };
     run.history.events.retain(|event| is_call(&event.what));
-    let lines = race(&run.history, &run.finding());
+    let lines = race(&run.history, &run.verdict);
     assert!(lines.len() >= 4, "{lines:#?}");
     assert!(
         lines
@@ -208,7 +206,7 @@ fn passing_run_has_no_race() {
         1,
         &RunOptions::default(),
     );
-    assert!(race(&run.history, &run.finding()).is_empty());
+    assert!(race(&run.history, &run.verdict).is_empty());
 }
 
 #[cfg(feature = "all-bugs")]
@@ -244,7 +242,7 @@ fn login_with_an_old_password_is_marked_and_not_the_use_of_its_token() {
 #[test]
 fn revoked_write_shows_its_check_and_what_fixes_the_order() {
     let run = scheduled_run("race-revoked-write", "+11", "check-at-api-layer/a");
-    let lines = race(&run.history, &run.finding()).concat();
+    let lines = race(&run.history, &run.verdict).concat();
     assert!(lines.contains("it had checked the caller earlier, at auth revision 7"));
     assert!(diagram(&run).iter().all(|it| !it.label.contains("checked")));
     assert!(run.verdict.sentence.contains("n3 had checked the caller"));

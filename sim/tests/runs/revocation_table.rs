@@ -3,7 +3,7 @@
 use crate::bugs::built;
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{Op, Outcome};
-use gatehouse_judge::{Diagnosis, calls};
+use gatehouse_judge::{Effort, calls, judge};
 use gatehouse_sim::matrix::{Cell, Credential, Phase, Staleness, State};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{CellAnswer, RunOptions, run};
@@ -195,7 +195,7 @@ fn checker_reports_a_member_that_ignores_the_default_bound() {
         };
         let mut history = run(&cell("unbounded").plan().into(), 1, &RunOptions::default()).history;
         history.header.limits = Some(cell("default").plan().time_limits());
-        let verdict = Diagnosis::briefly(&history).finding.verdict;
+        let verdict = judge(&history, Effort::Brief).verdict;
         assert_eq!(verdict.property.as_deref(), Some("P37"), "{name}");
     }
 }

@@ -12,12 +12,12 @@ type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 const JUDGE: &ModuleLayerTable = &[
     ("text", &[]),
     ("support", &[]),
-    ("verdict", &[]),
+    ("verdict", &["property", "subjects"]),
     ("property", &[]),
-    ("finding", &["property", "verdict"]),
+    ("subjects", &[]),
     (
         "record",
-        &["finding", "property", "support", "text", "verdict"],
+        &["subjects", "property", "support", "text", "verdict"],
     ),
     ("generic", &["record", "support", "text", "verdict"]),
     ("model", &["record", "text"]),
@@ -34,32 +34,32 @@ const JUDGE: &ModuleLayerTable = &[
             "verdict",
         ],
     ),
-    ("report", &["finding", "property", "record", "verdict"]),
+    (
+        "report",
+        &["model", "subjects", "property", "record", "verdict"],
+    ),
     (
         "facts",
         &[
-            "finding", "model", "property", "record", "report", "support", "text",
+            "subjects", "model", "property", "record", "report", "support", "text",
         ],
     ),
     (
         "rules",
         &[
-            "facts", "finding", "generic", "model", "property", "record", "report", "text",
+            "facts", "subjects", "generic", "model", "property", "record", "report", "text",
             "verdict",
         ],
     ),
     (
         "passes",
         &[
-            "facts", "finding", "model", "property", "record", "report", "rules", "search", "text",
-            "verdict",
+            "facts", "subjects", "model", "property", "record", "report", "rules", "search",
+            "text", "verdict",
         ],
     ),
-    (
-        "judgement",
-        &["finding", "passes", "record", "report", "rules", "verdict"],
-    ),
-    ("live", &["judgement", "record", "report"]),
+    ("judgement", &["passes", "record", "report", "verdict"]),
+    ("live", &["record", "report"]),
     ("delays", &["facts", "generic", "model", "record", "text"]),
     ("marks", &["facts", "model", "record", "text"]),
 ];

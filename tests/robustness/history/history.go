@@ -12,7 +12,7 @@ import (
 )
 
 // formatVersion is the newest version of the file format that Read accepts.
-const formatVersion = 1
+const formatVersion = 2
 
 // History holds the calls and the committed log of one run. Times are positions in the file, because virtual times have ties.
 type History struct {

@@ -10,7 +10,7 @@ use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{Diagnosis, calls, workloads};
+use gatehouse_judge::{Effort, calls, judge, workloads};
 use serde::Serialize;
 use std::io::Write;
 use std::path::Path;
@@ -63,8 +63,8 @@ pub(super) fn check(
     if let Some(rules) = history.header.rules {
         return real_cluster::check(file, is_only_file, history, rules, output, out);
     }
-    let diagnosis = Diagnosis::of(history);
-    let (verdict, staleness) = (diagnosis.finding.verdict, diagnosis.staleness);
+    let diagnosis = judge(history, Effort::Full);
+    let (verdict, staleness) = (diagnosis.verdict, diagnosis.staleness);
     let ops = calls::read(history).len() + workloads::count_calls(history);
     let header = &history.header;
     match output {

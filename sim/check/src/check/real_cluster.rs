@@ -3,11 +3,11 @@
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped, run_name};
 use crate::{CheckError, ExitStatus, delay_text};
-use gatehouse_judge::delays;
-use gatehouse_judge::live::{self, Report, RuleSet};
+use gatehouse_judge::live::RuleSet;
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{Diagnosis, Effort, delays, judge};
 use serde_json::json;
 use std::io::{self, Write};
 use std::path::Path;
@@ -22,7 +22,11 @@ pub(super) fn check(
     output: OutputFormat,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CheckError> {
-    let report = live::check(history, rules);
+    let mut report = judge(history, Effort::Full);
+    // The history of a real cluster does not tell a crash from another lack of progress.
+    report
+        .findings
+        .retain(|it| it.kind == VerdictKind::Violation);
     let (header, verdict) = (&history.header, &report.verdict);
     let events = history.events.iter();
     let ops = events
@@ -46,7 +50,9 @@ pub(super) fn check(
                 "calls": verdict.calls,
                 "explanation": verdict.explanation,
                 "rules": rules,
-                "findings": report.findings,
+                "findings": Vec::from_iter(report.findings.iter().map(|it| json!({
+                    "signature": it.signature, "impact": it.impact, "headline": it.cause_headline, "verdict": it,
+                }))),
                 "tolerated": report.tolerated,
                 "delays": delays::measure(history),
             }),
@@ -68,16 +74,12 @@ pub(super) fn check(
 /// Prints the result of checking a real cluster's history. The overall verdict comes first, and describes the first
 /// violation. It is followed by the other violations, and then by the behaviour that the rule set `rules` tolerates.
 fn print_report(
-    report: &Report,
+    report: &Diagnosis,
     history: &History,
     rules: RuleSet,
     out: &mut impl Write,
 ) -> io::Result<()> {
-    let further = report
-        .findings
-        .iter()
-        .skip(1)
-        .map(|finding| &finding.verdict);
+    let further = report.findings.iter().skip(1);
     for verdict in std::iter::once(&report.verdict).chain(further) {
         print_wrapped(out, VerdictSummary::new(verdict, history))?;
         print_explanation(out, verdict)?;
@@ -86,7 +88,9 @@ fn print_report(
         writeln!(
             out,
             "finding {} ({}): {}",
-            finding.signature, finding.impact, finding.headline
+            finding.signature,
+            finding.impact.map(|it| it.to_string()).unwrap_or_default(),
+            finding.cause_headline
         )?;
     }
     for ignored in history.header.etcd.iter().flat_map(|etcd| etcd.ignored()) {

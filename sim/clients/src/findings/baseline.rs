@@ -41,8 +41,9 @@ impl FindingTable {
 
 #[cfg(test)]
 mod tests {
-    use crate::findings::{FindingTable, PlanFailure, RunConditions, Severity};
-    use gatehouse_judge::verdict::Verdict;
+    use crate::findings::FindingTable;
+    use crate::findings::tests::{failure, history};
+    use gatehouse_judge::verdict::ViolationImpact;
 
     #[test]
     fn table_lists_new_findings_first_and_blames_no_shared_one_on_the_user() {
@@ -51,15 +52,8 @@ mod tests {
             ..FindingTable::default()
         };
         for (order, signature) in (0..).zip(["shared", "new", "new-in-plan"]) {
-            let failure = PlanFailure {
-                signature: signature.to_owned(),
-                severity: Severity::NoProgress,
-                headline: String::new(),
-                verdict: Verdict::ok(),
-                verdict_headline: None,
-                conditions: RunConditions::default(),
-            };
-            table.count(&failure, ("plan", 1), order);
+            let failure = failure(signature, ViolationImpact::NoProgress);
+            table.count(&failure, &history("plan", 1), order);
         }
         table.mark_as_new("new");
         table.mark_as_new_in("new-in-plan", "plan 1");

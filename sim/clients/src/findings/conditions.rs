@@ -32,8 +32,11 @@ pub(super) enum RunCondition {
 pub struct RunConditions(pub(super) Option<BTreeSet<RunCondition>>);
 
 impl RunConditions {
-    /// Returns the conditions in the history of a simulated etcd.
+    /// Returns the conditions in `history`. They are known only for a simulated etcd.
     pub fn of(history: &History) -> RunConditions {
+        if history.header.etcd.is_none() {
+            return RunConditions::default();
+        }
         let mut met = BTreeSet::from([match history.header.members {
             1 => RunCondition::OneVoter,
             _ => RunCondition::SeveralMembers,

@@ -2,21 +2,18 @@
 
 mod baseline;
 mod conditions;
-mod crash;
-mod signatures;
+
 mod triage;
 
 pub use conditions::RunConditions;
-pub use signatures::{CRASH, PLAN, STUCK};
+
 pub use triage::Triage;
 
 use crate::plural::counted;
-use gatehouse_judge::live::{self, Finding, ViolationImpact};
-use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{AnnotationKind, History};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::{Verdict, ViolationImpact};
 use serde::Serialize;
-use std::cell::LazyCell;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem;
@@ -29,127 +26,20 @@ const SHRUNK_CALLS_GOAL: u64 = 8;
 /// Maximum number of plans that are shrunk for one finding.
 const SHRUNK_PLANS_MAX: u64 = 3;
 
-/// The severity of a finding, by which the final table is sorted. More severe values sort first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(untagged)]
-pub enum Severity {
-    /// The checker found a safety violation with this impact.
-    Violation(ViolationImpact),
-    /// The cluster stopped making progress.
-    #[serde(serialize_with = "serialize_no_progress")]
-    NoProgress,
-}
-
-fn serialize_no_progress<S: serde::Serializer>(serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str("no-progress")
-}
-
-impl fmt::Display for Severity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Severity::Violation(impact) => impact.fmt(f),
-            Severity::NoProgress => f.write_str("no progress"),
-        }
-    }
-}
-
-/// One failure of one plan, identified by its cause. A plan can have several.
-#[derive(Clone, Debug)]
-pub struct PlanFailure {
-    /// Identifier of the cause, such as `txn/nested`. It is the same in every plan that fails for this cause.
-    pub signature: String,
-    /// Rank of the failure in the final table.
-    pub severity: Severity,
-    /// One-line description of the cause.
-    pub headline: String,
-    /// Description of the failure in this plan, with the calls that show it.
-    pub verdict: Verdict,
-    /// The headline of `verdict`, if that is a violation.
-    pub verdict_headline: Option<String>,
-    /// The conditions of the run, for the triage.
-    pub conditions: RunConditions,
-}
-
-impl PlanFailure {
-    /// Triages this failure of etcd `version`.
-    pub fn triage(&self, version: &str) -> Triage {
-        Triage::in_run(&self.signature, version, &self.conditions)
-    }
-
-    /// Returns all failures of a plan: the checker's findings, and a crash or another lack of progress.
-    /// `verdict` is that of the whole run.
-    pub fn all_of(
-        findings: &[Finding],
-        verdict: &Verdict,
-        crash: Option<&Verdict>,
-    ) -> Vec<PlanFailure> {
-        let violations = findings.iter().map(|finding| PlanFailure {
-            signature: finding.signature.clone(),
-            severity: Severity::Violation(finding.impact),
-            headline: finding.headline.clone(),
-            verdict: finding.verdict.clone(),
-            verdict_headline: finding.verdict_headline.clone(),
-            conditions: RunConditions::default(),
-        });
-        let no_progress = |signature: &str, headline: &str, verdict: &Verdict| PlanFailure {
-            signature: signature.to_owned(),
-            severity: Severity::NoProgress,
-            headline: headline.to_owned(),
-            verdict: verdict.clone(),
-            verdict_headline: None,
-            conditions: RunConditions::default(),
-        };
-        let stuck = match crash {
-            Some(crash) => {
-                let place = crash::place(&crash.explanation).map(|place| format!("/{place}"));
-                let signature = CRASH.to_owned() + &place.unwrap_or_default();
-                Some(no_progress(
-                    &signature,
-                    &crash::headline(&crash.explanation),
-                    crash,
-                ))
-            }
-            None => (verdict.kind == VerdictKind::Stuck)
-                .then(|| no_progress(STUCK, "the cluster stopped serving", verdict)),
-        };
-        violations.chain(stuck).collect()
-    }
-
-    /// Returns the failures in the history of a simulated etcd and its `report`, the most severe first, and the verdict of a failure
-    /// that is no finding: one of the simulator, or a check that could not decide.
-    pub fn of_simulated_etcd(
-        history: &History,
-        report: &live::Report,
-    ) -> (Vec<PlanFailure>, Option<Verdict>) {
-        let ending = history.end().and_then(Result::err);
-        let ending = ending.map_or_else(Verdict::ok, Verdict::from);
-        let mut annotations = history.annotations();
-        let crash = annotations.find(|it| it.kind == AnnotationKind::Crash);
-        let crash = crash.map(|crash| Verdict {
-            explanation: crash.description.lines().map(str::to_owned).collect(),
-            ..ending.clone()
-        });
-        let mut failures = PlanFailure::all_of(&report.findings, &ending, crash.as_ref());
-        let conditions = LazyCell::new(|| RunConditions::of(history));
-        for failure in &mut failures {
-            failure.conditions.clone_from(&conditions);
-        }
-        // The other endings are among the failures, unless they are ignored.
-        let is_finding = ending.kind == VerdictKind::Stuck
-            || ending.property.as_deref() == Some(Property::Scenario.id());
-        let other = Some(ending).filter(|it| it.kind != VerdictKind::Ok && !is_finding);
-        (failures, other.or(report.undecided.clone()))
-    }
-}
-
 /// Returns the triage of each of `failures` by its signature, or nothing if the server is not etcd.
 pub fn triage_all<'f>(
-    failures: &'f [PlanFailure],
+    failures: &'f [Verdict],
+    history: &History,
     etcd_version: Option<&str>,
 ) -> BTreeMap<&'f str, Triage> {
     failures
         .iter()
-        .filter_map(|it| Some((it.signature.as_str(), it.triage(etcd_version?))))
+        .filter_map(|it| {
+            Some((
+                it.signature.as_str(),
+                Triage::of_finding(it, history, etcd_version?),
+            ))
+        })
         .collect()
 }
 
@@ -213,7 +103,7 @@ impl Reproduction {
 pub struct FindingRow {
     signature: String,
     /// The highest severity among the failures with this signature.
-    impact: Severity,
+    impact: Option<ViolationImpact>,
     headline: String,
     /// Number of plans that failed for this cause.
     count: u64,
@@ -226,7 +116,7 @@ pub struct FindingRow {
     found_after_ms: u128,
     /// Severity of the failure that `reproduction` shows, or `None` if there is no reproduction yet.
     #[serde(skip)]
-    example_impact: Option<Severity>,
+    example_impact: Option<ViolationImpact>,
     #[serde(flatten)]
     reproduction: Reproduction,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -248,21 +138,16 @@ pub struct FindingTable {
 }
 
 impl FindingTable {
-    /// Counts a failure of the plan `scenario` with `seed`. Returns whether it is the first failure with its signature.
-    pub fn count(
-        &mut self,
-        failure: &PlanFailure,
-        (scenario, seed): (&str, u64),
-        found_after_ms: u128,
-    ) -> bool {
+    /// Counts a failure of the run with this `history`. Returns whether it is the first failure with its signature.
+    pub fn count(&mut self, failure: &Verdict, history: &History, found_after_ms: u128) -> bool {
         let row = self.rows.entry(failure.signature.clone());
         let row = row.or_insert_with(|| FindingRow {
             signature: failure.signature.clone(),
-            impact: failure.severity,
-            headline: failure.headline.clone(),
+            impact: failure.impact,
+            headline: failure.cause_headline.clone(),
             count: 0,
-            scenario: scenario.to_owned(),
-            seed,
+            scenario: history.header.scenario.clone(),
+            seed: history.header.seed,
             found_after_ms,
             example_impact: None,
             reproduction: Reproduction::default(),
@@ -270,12 +155,15 @@ impl FindingTable {
             is_new: false,
         });
         // The row shows the run that published bugs explain least, so that they do not hide another bug.
-        let triage = self.etcd_version.as_ref().map(|it| failure.triage(it));
+        let triage = self
+            .etcd_version
+            .as_ref()
+            .map(|it| Triage::of_finding(failure, history, it));
         if triage.as_ref().map(|it| it.status) > row.triage.as_ref().map(|it| it.status) {
             (row.triage, row.example_impact) = (triage, None);
         }
         row.count += 1;
-        row.impact = row.impact.min(failure.severity);
+        row.impact = row.impact.min(failure.impact);
         row.count == 1
     }
 
@@ -285,14 +173,16 @@ impl FindingTable {
     ///   stored example.
     /// - A later plan with an equally severe failure qualifies if the best shrunk plan so far has more than [`SHRUNK_CALLS_GOAL`] calls. At most
     ///   [`SHRUNK_PLANS_MAX`] plans qualify for one cause.
-    pub fn needs_reproduction(&self, failure: &PlanFailure) -> bool {
+    pub fn needs_reproduction(&self, failure: &Verdict, history: &History) -> bool {
         self.rows.get(&failure.signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
-            let triage = self.etcd_version.as_ref().map(|it| failure.triage(it));
-            failure.severity == row.impact
+            let triage = self
+                .etcd_version
+                .as_ref()
+                .map(|it| Triage::of_finding(failure, history, it));
+            failure.impact == row.impact
                 && triage.map(|it| it.status) == row.triage.as_ref().map(|it| it.status)
-                && (row.example_impact != Some(row.impact)
-                    || is_large && row.count <= SHRUNK_PLANS_MAX)
+                && (row.example_impact != row.impact || is_large && row.count <= SHRUNK_PLANS_MAX)
         })
     }
 
@@ -300,7 +190,7 @@ impl FindingTable {
     /// smaller shrunk plan or a more severe failure replaces it. Returns the reproduction that is not kept.
     pub fn set_reproduction(
         &mut self,
-        failure: &PlanFailure,
+        failure: &Verdict,
         reproduction: Reproduction,
     ) -> Reproduction {
         let Some(row) = self.rows.get_mut(&failure.signature) else {
@@ -308,12 +198,16 @@ impl FindingTable {
         };
         let is_smaller = (row.reproduction.calls())
             .is_none_or(|stored| reproduction.calls().is_some_and(|calls| calls < stored));
-        if !is_smaller && row.example_impact == Some(failure.severity) {
+        if !is_smaller && row.example_impact == failure.impact {
             return reproduction;
         }
-        row.example_impact = Some(failure.severity);
-        row.headline
-            .clone_from(reproduction.headline.as_ref().unwrap_or(&failure.headline));
+        row.example_impact = failure.impact;
+        row.headline.clone_from(
+            reproduction
+                .headline
+                .as_ref()
+                .unwrap_or(&failure.cause_headline),
+        );
         mem::replace(&mut row.reproduction, reproduction)
     }
 
@@ -377,7 +271,7 @@ impl FindingRow {
             plan => format!(" (from {})", name(plan)),
         };
         [
-            self.impact.to_string(),
+            self.impact.map(|it| it.to_string()).unwrap_or_default(),
             self.signature.clone(),
             self.count.to_string(),
             name(&first_plan),
@@ -405,21 +299,29 @@ impl fmt::Display for ShrunkPlanStats {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gatehouse_judge::record::{Event, FaultEvent, Header, SimulatedEtcd};
+
+    pub(super) fn failure(signature: &str, impact: ViolationImpact) -> Verdict {
+        Verdict {
+            signature: signature.to_owned(),
+            impact: Some(impact),
+            ..Verdict::ok()
+        }
+    }
+
+    pub(super) fn history(plan: &str, seed: u64) -> History {
+        let (mut header, events) = (Header::new(plan, 3), Vec::new());
+        header.seed = seed;
+        History { header, events }
+    }
 
     #[test]
     fn finding_keeps_the_smallest_of_a_limited_number_of_shrunk_plans() {
-        let failure = PlanFailure {
-            verdict_headline: None,
-            conditions: RunConditions::default(),
-            signature: "a".to_owned(),
-            severity: Severity::NoProgress,
-            headline: String::new(),
-            verdict: Verdict::ok(),
-        };
+        let failure = failure("a", ViolationImpact::NoProgress);
         let kept_of = |sizes: &[u64]| {
             let mut table = FindingTable::default();
             for &calls in sizes {
-                table.count(&failure, ("live", 1), 0);
+                table.count(&failure, &history("live", 1), 0);
                 let shrunk_plan = Some(ShrunkPlanStats {
                     calls,
                     failures: 1,
@@ -429,7 +331,7 @@ mod tests {
                     shrunk_plan,
                     ..Reproduction::default()
                 };
-                if table.needs_reproduction(&failure) {
+                if table.needs_reproduction(&failure, &history("live", 1)) {
                     table.set_reproduction(&failure, reproduction);
                 }
             }
@@ -448,15 +350,8 @@ mod tests {
             ViolationImpact::DataDisclosed,
         );
         for (seed, impact, calls) in [(1, write, 2), (2, read, 20), (3, write, 1)] {
-            let failure = PlanFailure {
-                verdict_headline: None,
-                conditions: RunConditions::default(),
-                signature: "a".to_owned(),
-                severity: Severity::Violation(impact),
-                headline: String::new(),
-                verdict: Verdict::ok(),
-            };
-            table.count(&failure, ("live", seed), 0);
+            let failure = failure("a", impact);
+            table.count(&failure, &history("live", seed), 0);
             let reproduction = Reproduction {
                 from_plan: format!("live {seed}"),
                 shrunk_plan: Some(ShrunkPlanStats {
@@ -466,7 +361,7 @@ mod tests {
                 }),
                 ..Reproduction::default()
             };
-            if table.needs_reproduction(&failure) {
+            if table.needs_reproduction(&failure, &history("live", 1)) {
                 superseded.push(table.set_reproduction(&failure, reproduction).from_plan);
             }
         }
@@ -480,26 +375,18 @@ mod tests {
 
     #[test]
     fn failures_are_grouped_by_signature_and_ranked_by_their_worst_impact() {
-        let violation = Severity::Violation;
         let failures = [
-            ("member/crash", Severity::NoProgress),
-            ("token/rejected", violation(ViolationImpact::WrongRefusal)),
-            ("txn/nested", violation(ViolationImpact::UnauthorisedWrite)),
-            ("txn/nested", violation(ViolationImpact::DataDisclosed)),
-            ("txn/nested", violation(ViolationImpact::UnauthorisedWrite)),
+            ("member/crash", ViolationImpact::NoProgress),
+            ("token/rejected", ViolationImpact::WrongRefusal),
+            ("txn/nested", ViolationImpact::UnauthorisedWrite),
+            ("txn/nested", ViolationImpact::DataDisclosed),
+            ("txn/nested", ViolationImpact::UnauthorisedWrite),
         ];
         let mut table = FindingTable::default();
         let mut is_first = Vec::new();
         for (seed, (signature, severity)) in (1..).zip(failures) {
-            let failure = PlanFailure {
-                verdict_headline: None,
-                conditions: RunConditions::default(),
-                signature: signature.to_owned(),
-                severity,
-                headline: String::new(),
-                verdict: Verdict::ok(),
-            };
-            is_first.push(table.count(&failure, ("live", seed), seed.into()));
+            let failure = failure(signature, severity);
+            is_first.push(table.count(&failure, &history("live", seed), seed.into()));
         }
         assert_eq!(is_first, [true, true, true, false, false]);
         table.run_names.insert("live 2".into(), "auth:2".into());
@@ -523,22 +410,21 @@ mod tests {
             etcd_version: Some("3.5.2".to_owned()),
             ..FindingTable::default()
         };
-        let restart = Some(conditions::RunCondition::Restart);
+        let restart = Some(FaultEvent::Restart { member: 1 });
         for (met, is_example, label) in [
             (restart, true, "#13766"),
             (None, true, "not known"),
             (restart, false, "not known"),
         ] {
-            let failure = PlanFailure {
-                verdict_headline: None,
-                conditions: RunConditions(Some(met.into_iter().collect())),
-                signature: "order/none/lost-write".to_owned(),
-                severity: Severity::NoProgress,
-                headline: String::new(),
-                verdict: Verdict::ok(),
-            };
-            table.count(&failure, ("plan", 1), 0);
-            assert_eq!(table.needs_reproduction(&failure), is_example);
+            let failure = failure("order/none/lost-write", ViolationImpact::NoProgress);
+            let mut history = history("plan", 1);
+            history.header.etcd = Some(SimulatedEtcd::new("", "", Vec::new()));
+            history.events.extend(met.map(|it| Event {
+                at_us: 0,
+                what: it.into(),
+            }));
+            table.count(&failure, &history, 0);
+            assert_eq!(table.needs_reproduction(&failure, &history), is_example);
             table.set_reproduction(&failure, Reproduction::default());
             assert!(table.ranked()[0].cells(&BTreeMap::new())[5].starts_with(label));
         }
@@ -546,19 +432,12 @@ mod tests {
 
     #[test]
     fn findings_on_etcd_are_triaged_in_the_table_and_in_json() {
-        let failure = PlanFailure {
-            verdict_headline: None,
-            conditions: RunConditions::default(),
-            signature: "txn/nested".to_owned(),
-            severity: Severity::Violation(ViolationImpact::DataDisclosed),
-            headline: String::new(),
-            verdict: Verdict::ok(),
-        };
+        let failure = failure("txn/nested", ViolationImpact::DataDisclosed);
         let mut table = FindingTable {
             etcd_version: Some("3.6.8".to_owned()),
             ..FindingTable::default()
         };
-        table.count(&failure, ("live", 1), 0);
+        table.count(&failure, &history("live", 1), 0);
         let text = table.to_string();
         assert!(
             text.contains("  CVE-2026-33343, fixed in 3.6.9\n"),

@@ -2,7 +2,9 @@
 //! the conditions of its run.
 
 use super::conditions::{RunCondition, RunConditions};
-use super::signatures::{CRASH, PLAN, STUCK};
+use gatehouse_judge::live::{CRASH, PLAN, STUCK};
+use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -75,6 +77,11 @@ impl Triage {
     /// pre-release, counts as unknown. The versions of a mixed cluster are separated by `, `.
     pub fn of(signature: &str, version: &str) -> Triage {
         Triage::in_run(signature, version, &RunConditions::default())
+    }
+
+    /// Triages a finding in `history` under the conditions of that run.
+    pub fn of_finding(finding: &Verdict, history: &History, version: &str) -> Triage {
+        Triage::in_run(&finding.signature, version, &RunConditions::of(history))
     }
 
     /// Like [`Triage::of`], but names no bug that needs more than `conditions`.

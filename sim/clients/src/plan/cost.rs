@@ -290,7 +290,7 @@ fn written_bytes(op: &Op) -> usize {
 }
 
 /// Returns whether `op` can delete any number of keys.
-pub fn may_delete_many_keys(op: &Op) -> bool {
+fn may_delete_many_keys(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => !range_end.is_empty(),
         Op::Txn {

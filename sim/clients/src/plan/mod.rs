@@ -39,7 +39,7 @@ pub use bug_entries::{
 };
 pub use check::{MEMBERS_MAX, PlanError};
 pub(crate) use check::{TIME_MS_MAX, TXN_OPS_MAX};
-pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
+pub use cost::NetworkAndDiskLoadEstimate;
 pub use etcd::{EtcdLimit, InjectedStall, Stall};
 pub use expected_bug::ExpectedBug;
 pub use extra_check::ExtraCheck;

@@ -3,13 +3,14 @@
 use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
 use crate::facts::timeline::Timeline;
+use crate::property::Property;
 use crate::record::{ClusterTiming, History, RuleSet};
-use crate::report::cause_report::Report;
+use crate::report::diagnosis::Diagnosis;
 use crate::report::findings::CheckFindings;
 use crate::rules::members::etcd_recovery::ForcedCluster;
 use crate::rules::{access, errors, keys, leases, locks, members, watches};
 
-pub(crate) fn check(history: &History, rules: RuleSet, timing: ClusterTiming) -> Report {
+pub(crate) fn check(history: &History, rules: RuleSet, timing: ClusterTiming) -> Diagnosis {
     super::report_causes(history, rules, |timeline, findings| {
         let Some(forced) = ForcedCluster::find(timeline) else {
             return check_cluster(
@@ -37,7 +38,7 @@ fn check_cluster(
     findings: &mut CheckFindings,
 ) {
     // The simulator gives up the log if it cannot read it. The calls after that would all look wrong.
-    if (timeline.history.end()).is_some_and(|end| end.is_err_and(|it| it.property == "history")) {
+    if timeline.history.recorded_finding().property() == Some(Property::History) {
         return;
     }
     let indexed = &CallFacts::of(timeline, Some(log), rules);

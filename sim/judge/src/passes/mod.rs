@@ -11,20 +11,20 @@ pub(crate) mod replay;
 
 use crate::facts::disturbances::check_faults_are_known;
 use crate::facts::timeline::{Timeline, events};
-use crate::finding::RunFinding;
 use crate::property::Property;
 use crate::record::validation::ensure_checkable;
 use crate::record::{History, HistoryEventKind, RuleSet};
-use crate::report::cause_report::Report;
+use crate::report::diagnosis::Diagnosis;
 use crate::report::findings::CheckFindings;
 use crate::search;
+use crate::verdict::Verdict;
 
 /// Runs `check` if `history` can be checked by a rule set, and returns one finding for each cause.
 fn report_causes(
     history: &History,
     rules: RuleSet,
     check: impl FnOnce(&Timeline<'_>, &mut CheckFindings),
-) -> Report {
+) -> Diagnosis {
     let mut findings = CheckFindings::new(rules);
     // Only a simulation records the claims of JWTs and the members' clocks.
     let is_other_credential = |what: &HistoryEventKind| match what {
@@ -36,16 +36,16 @@ fn report_causes(
     } else if events(history).any(|(_, what)| is_other_credential(what)) {
         let sentence =
             "the clients use JWTs or certificates, but only simple tokens can be checked";
-        findings.add_undecided(RunFinding::undecided(Property::History, sentence.into()).verdict);
+        findings.add_undecided(Verdict::undecided(Property::History, sentence.into()));
     } else {
         let timeline = Timeline::of(history);
         check(&timeline, &mut findings);
         if let Some(finding) = check_faults_are_known(&timeline) {
-            findings.add_undecided(finding.verdict);
+            findings.add_undecided(finding);
         }
         if let Some(verdict) = search::check_unanswered(history) {
             findings.add_undecided(verdict);
         }
     }
-    findings.into_report(history)
+    findings.into_diagnosis(history)
 }

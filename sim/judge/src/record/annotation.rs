@@ -18,6 +18,12 @@ pub struct Annotation {
     /// Receiver of a delayed message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<u64>,
+    /// Name of the delay window, if the delay is in one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<String>,
+    /// Applied index at which an inconsistency was found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub index: Option<u64>,
     /// A sentence for the reader of a report.
     pub description: String,
 }
@@ -31,6 +37,8 @@ impl Annotation {
             until_us: at_us,
             member,
             to: None,
+            window: None,
+            index: None,
             description,
         }
     }

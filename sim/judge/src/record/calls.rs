@@ -94,12 +94,29 @@ impl Call<'_> {
         let (op, at) = (words::describe_op(self.op), words::seconds(self.sent_us));
         format!("{} {op} on n{} at {at}", self.client, self.member)
     }
+
+    /// Describes the end of the call, such as `, acknowledged at 5.310 s`.
+    pub(crate) fn ending(&self) -> String {
+        let word = match self.outcome {
+            Some(Outcome::Ok(_)) => "acknowledged",
+            Some(Outcome::Refused { .. }) => "refused",
+            Some(Outcome::Unknown { .. }) => "outcome unknown",
+            None => return ", never answered".to_owned(),
+        };
+        format!(", {word} at {}", words::seconds(self.ended_us))
+    }
 }
 
 impl fmt::Display for Call<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "call {} ({})", self.number, self.request())
     }
+}
+
+/// Whether `client` is one that a plan defines. That is not so for the simulator's own clients, which set up the cluster
+/// and check its liveness, nor for a member that makes requests on behalf of a lock call.
+pub fn is_plan_client(client: &str) -> bool {
+    client != "setup" && !client.starts_with("liveness") && !client.contains(" by n")
 }
 
 /// Messages with which a client records an answer that a history cannot express.

@@ -12,6 +12,7 @@ mod annotation;
 pub mod calls;
 mod cluster_report;
 mod compare;
+mod failure;
 mod fault;
 pub(crate) mod files;
 mod jwt;
@@ -61,9 +62,8 @@ pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 pub use watch_stream::{WatchEventMetadata, WatchResponse};
 
-use crate::finding::RunFinding;
 use crate::text::Text;
-use crate::verdict::{Verdict, VerdictKind};
+use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 /// Name of the history file format. Every history stores it in [`Header::format`].
@@ -71,7 +71,7 @@ pub const FORMAT: &str = "gatehouse-history";
 
 /// Version of the history file format that this crate writes. This crate refuses to read a history file with a newer
 /// version.
-pub const FORMAT_VERSION: u32 = 1;
+pub const FORMAT_VERSION: u32 = 2;
 
 /// The [`EntryAppliedEvent::kind`] of the first log entry that a member writes when it starts with `--force-new-cluster`.
 #[doc(hidden)]
@@ -266,18 +266,6 @@ pub struct Event {
 }
 
 impl History {
-    /// Builds the `Over` event, which the caller appends as the last event of this history.
-    ///
-    /// `objection` is a failure that the simulator detected during the run, for example that the cluster made no
-    /// progress. It is `None` if the simulator detected no failure.
-    pub fn ending(&self, objection: Option<&Verdict>) -> Event {
-        let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
-        Event {
-            at_us: self.events.last().map_or(0, |event| event.at_us),
-            what: HistoryEventKind::Over { failure },
-        }
-    }
-
     #[doc(hidden)]
     pub fn annotations(&self) -> impl Iterator<Item = &Annotation> {
         self.events.iter().flat_map(|event| match &event.what {
@@ -301,34 +289,24 @@ impl History {
     }
 
     /// Ends the history with the result of the checks that need more than its events.
-    pub fn finish(&mut self, finding: RunFinding) {
-        let failure = Some(Box::new(finding)).filter(|finding| !finding.is_ok());
-        let over = self.ending(failure.as_ref().map(|failure| &failure.verdict));
-        let found = failure.map(|finding| Event {
-            at_us: over.at_us,
-            what: HistoryEventKind::Found { finding },
-        });
-        self.events.extend(found.into_iter().chain([over]));
+    pub fn finish(&mut self, finding: Verdict) {
+        let at_us = self.events.last().map_or(0, |event| event.at_us);
+        let failure = (!finding.is_ok()).then(|| Box::new(finding));
+        let what = HistoryEventKind::Over { failure };
+        self.events.push(Event { at_us, what });
     }
 
-    /// Returns the finding with which the history ends.
-    pub(crate) fn recorded_finding(&self) -> RunFinding {
-        let Some(Err(failure)) = self.end() else {
-            return RunFinding::default();
-        };
-        match self.events.iter().nth_back(1).map(|event| &event.what) {
-            Some(HistoryEventKind::Found { finding })
-                if Failure::from(&finding.verdict) == *failure =>
-            {
-                RunFinding::clone(finding)
-            }
-            _ => Verdict::from(failure).into(),
-        }
+    /// Returns the finding with which the history ends, or `ok`.
+    pub fn recorded_finding(&self) -> Verdict {
+        self.end()
+            .and_then(Result::err)
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// Returns how the run ended. The result is `Some(Ok(()))` for a normal end, and `Some(Err(_))` if the simulator
     /// detected a failure during the run. The result is `None` if the history lacks its final `Over` event.
-    pub fn end(&self) -> Option<Result<(), &Failure>> {
+    pub fn end(&self) -> Option<Result<(), &Verdict>> {
         match &self.events.last()?.what {
             HistoryEventKind::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
             _ => None,
@@ -573,18 +551,14 @@ pub enum HistoryEventKind {
         /// The records, which have their own times.
         records: Box<[workload::WorkloadRecord]>,
     },
-    /// The failure of the `Over` event that follows, with its subjects and its explanation.
-    Found {
-        /// The complete finding.
-        finding: Box<RunFinding>,
-    },
+
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
     /// the history does not record this event.
     Over {
         /// A failure that the simulator detected during the run, and that the other events do not show. An example is a
         /// cluster that made no progress. `None` if the simulator detected no such failure.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        failure: Option<Box<Failure>>,
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "failure")]
+        failure: Option<Box<Verdict>>,
     },
     /// The description of the cluster in a response of a simulated etcd.
     Reported {
@@ -604,39 +578,6 @@ pub enum HistoryEventKind {
         /// The member that has committed or applied the entry, or else the member of the call.
         member: u64,
     },
-}
-
-/// A failure that the simulator detected during a run, and that the events of the history do not show. An example is a
-/// cluster that made no progress.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Failure {
-    /// The kind of verdict that this failure gives the run, for example a violation or a stuck cluster.
-    pub verdict: VerdictKind,
-    /// Id of the violated correctness property, such as `P17`. If the run's verdict is "undecided", this is instead the
-    /// name of the check that could not decide.
-    pub property: String,
-    /// One-sentence description of the failure.
-    pub sentence: String,
-}
-
-impl From<&Verdict> for Failure {
-    fn from(verdict: &Verdict) -> Failure {
-        Failure {
-            verdict: verdict.kind,
-            property: verdict.property.clone().unwrap_or_default(),
-            sentence: verdict.sentence.clone(),
-        }
-    }
-}
-
-impl From<&Failure> for Verdict {
-    fn from(failure: &Failure) -> Verdict {
-        Verdict {
-            kind: failure.verdict,
-            ..Verdict::violation(&failure.property, failure.sentence.clone(), Vec::new())
-        }
-    }
 }
 
 /// Record of one member applying one log entry.

@@ -5,7 +5,6 @@
 //! checker runs it for histories that were built in memory.
 
 use super::FaultEvent;
-use crate::finding::RunFinding;
 use crate::property::Property;
 use crate::record::operations::leaf_ops;
 use crate::record::{
@@ -55,7 +54,7 @@ pub(crate) fn ensure_checkable(history: &History) -> Result<(), Verdict> {
         Ok(()) => "the history contains no client call".to_owned(),
         Err(defect) => defect,
     };
-    Err(RunFinding::undecided(Property::History, defect).verdict)
+    Err(Verdict::undecided(Property::History, defect))
 }
 
 /// Describes the first invalid event of `history`, if there is one.
@@ -179,7 +178,6 @@ impl EventValidator {
             | HistoryEventKind::Reported { .. }
             | HistoryEventKind::Committed { .. }
             | HistoryEventKind::Annotations { .. }
-            | HistoryEventKind::Found { .. }
             | HistoryEventKind::Workload { .. }
             | HistoryEventKind::Over { .. } => return Ok(()),
         };

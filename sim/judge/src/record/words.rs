@@ -385,3 +385,13 @@ pub(crate) fn range(key: &str, range_end: &str) -> String {
         end => format!("{}..{}", key.escape_debug(), end.escape_debug()),
     }
 }
+
+/// Returns the numbers that follow `prefix` in `text`, wherever `prefix` begins a word.
+pub fn numbers_after<'t>(prefix: &'t str, text: &'t str) -> impl Iterator<Item = u64> + 't {
+    text.match_indices(prefix).filter_map(move |(at, _)| {
+        let rest = &text[at + prefix.len()..];
+        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+        let begins_word = !text[..at].ends_with(char::is_alphanumeric);
+        digits.parse().ok().filter(|_| begins_word)
+    })
+}

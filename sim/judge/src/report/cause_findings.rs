@@ -1,13 +1,15 @@
 //! Adds findings with their causes to the list, and builds the report on etcd or a real cluster from it.
 
-use super::cause_report::{Finding, Report, ViolationImpact};
 use super::causes::{self, DetailedCause, ViolationCause, covers};
-use super::findings::{CheckFindings, ListedFinding};
+use super::crash::crash_finding;
+use super::diagnosis::Diagnosis;
+use super::findings::CheckFindings;
 use super::tolerances::ToleratedServerBehaviour;
-use crate::finding::RunFinding;
+use crate::property::Property;
 use crate::record::calls::{self, Call};
-use crate::record::{Failure, History, HistoryEventKind, RuleSet};
-use crate::verdict::{Verdict, VerdictKind};
+use crate::record::{AnnotationKind, History, HistoryEventKind, RuleSet};
+use crate::subjects::Subjects;
+use crate::verdict::{Verdict, VerdictKind, ViolationImpact};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl CheckFindings {
@@ -37,33 +39,40 @@ impl CheckFindings {
     }
 
     pub(crate) fn add(&mut self, cause: ViolationCause, verdict: Verdict) {
-        self.add_with_headline(cause, cause.headline, verdict, None);
+        self.add_with_headline(cause, cause.headline.to_owned(), verdict);
     }
 
-    /// Records a violation like [`CheckFindings::add`]. `headline` is put before the verdict's sentence, and becomes
-    /// the first line of the verdict's summary. It must not contain a colon.
+    /// Records a violation like [`CheckFindings::add`]. `headline` describes this occurrence of the cause.
     pub(crate) fn add_with_headline(
         &mut self,
         cause: impl Into<DetailedCause>,
-        headline: &str,
-        mut verdict: Verdict,
-        wrong_call: Option<u64>,
+        headline: String,
+        verdict: Verdict,
     ) {
-        verdict.sentence = format!("{headline}: {}", verdict.sentence);
-        self.list.push(ListedFinding {
-            finding: RunFinding::revealed_by(verdict, wrong_call),
-            event: None,
-            cause: Some((cause.into(), headline.to_owned())),
-        });
+        let DetailedCause {
+            cause,
+            signature,
+            expected,
+        } = cause.into();
+        let finding = Verdict {
+            signature,
+            cause_headline: cause.headline.to_owned(),
+            impact: Some(cause.impact),
+            expected: expected.unwrap_or(verdict.expected),
+            ..verdict.with_headline(headline)
+        };
+        self.list.push((None, finding));
     }
 
     /// Records a violation that concerns no call.
-    pub(crate) fn add_sentence(&mut self, cause: ViolationCause, sentence: &str) {
-        let sentence = format!("{sentence} [{}]", cause.property);
-        self.add(
-            cause,
-            Verdict::violation(cause.property.id(), sentence, Vec::new()),
-        );
+    pub(crate) fn add_sentence(
+        &mut self,
+        cause: ViolationCause,
+        sentence: String,
+        subjects: Subjects,
+    ) {
+        let verdict = Verdict::violation(cause.property, sentence);
+        self.add(cause, verdict.citing_property().about(subjects));
     }
 
     /// Records that the response to `call` is a violation. The verdict's sentence has the form "HEADLINE: call 7 (…)
@@ -90,47 +99,38 @@ impl CheckFindings {
                 call.number
             )
         });
-        let sentence = format!(
-            "{}, but {objection} [{}]",
-            call.with_response(),
-            cause.property
-        );
-        let verdict = Verdict {
-            explanation: token.into_iter().collect(),
-            ..Verdict::violation(cause.property.id(), sentence, numbers.into_iter().collect())
-        };
+        let sentence = format!("{}, but {objection}", call.with_response());
+        let verdict = Verdict::violation(cause.property, sentence)
+            .citing_property()
+            .about(Vec::from_iter(numbers))
+            .revealed_by(Some(call.number))
+            .with_explanation(Vec::from_iter(token));
         let headline = format!("{} ({})", cause.headline, call.kind_and_member());
-        self.add_with_headline(detailed, &headline, verdict, Some(call.number));
+        self.add_with_headline(detailed, headline, verdict);
     }
 
     pub(crate) fn add_undecided(&mut self, verdict: Verdict) {
-        self.push(None, verdict.into());
+        self.list.push((None, verdict));
     }
 
     /// Records that `call` cannot be checked. The verdict's message is a description of the call followed by `reason`.
     pub(crate) fn add_uncheckable(&mut self, call: &Call<'_>, reason: &str) {
-        self.add_undecided(Verdict {
-            kind: VerdictKind::Undecided,
-            ..Verdict::violation("history", format!("{call} {reason}"), vec![call.number])
-        });
+        let verdict = Verdict::undecided(Property::History, format!("{call} {reason}"));
+        self.add_undecided(verdict.about(vec![call.number]));
     }
 
-    /// Returns the report. It includes any failure that the run itself recorded at the end of `history`.
-    pub(crate) fn into_report(mut self, history: &History) -> Report {
-        let mut ending = history.recorded_finding();
+    /// Returns the result. It includes any failure that the run itself recorded at the end of `history`.
+    pub(crate) fn into_diagnosis(mut self, history: &History) -> Diagnosis {
+        let ending = history.recorded_finding();
         for cause in [causes::MEMBERS_DISAGREE, causes::UNMET_EXPECTATION] {
-            if ending.property() == Some(cause.property)
-                && ending.verdict.kind == VerdictKind::Violation
-            {
-                self.add(cause, std::mem::take(&mut ending).verdict);
+            if ending.property() == Some(cause.property) && ending.kind == VerdictKind::Violation {
+                self.add(cause, ending.clone());
             }
         }
-        let undecided = self
-            .list
-            .iter()
-            .find(|it| it.cause.is_none())
-            .map(|it| it.finding.verdict.clone());
-        let mut by_signature = worst_by_signature(self.list);
+        let list = self.list.into_iter().map(|(_, finding)| finding);
+        let (violations, undecided): (Vec<_>, Vec<_>) = list.partition(|it| it.impact.is_some());
+        let undecided = undecided.into_iter().next();
+        let mut by_signature = worst_by_signature(violations);
         // An inconsistent store also causes wrong watch events, lease keys and lock holders. Only the root cause is
         // reported, and what went wrong before it showed.
         let mut root_causes = [causes::MEMBERS_DISAGREE, causes::NO_ORDER].into_iter();
@@ -149,55 +149,78 @@ impl CheckFindings {
                 .map(|call| returned_before(history, call))
                 .unwrap_or_default();
             by_signature.retain(|signature, finding| {
-                let calls = &finding.verdict.calls;
+                let calls = &finding.calls;
                 covers(root.signature, signature)
                     || !matches!(
                         finding.impact,
-                        ViolationImpact::StaleRead | ViolationImpact::WrongStatus
+                        Some(ViolationImpact::StaleRead | ViolationImpact::WrongStatus)
                     )
                     || !calls.is_empty() && calls.iter().all(|call| earlier.contains(call))
             });
         }
-        let mut findings: Vec<Finding> = by_signature.into_values().collect();
+        let mut findings: Vec<Verdict> = by_signature.into_values().collect();
         for ignored in history.header.etcd.iter().flat_map(|etcd| etcd.ignored()) {
             findings.retain(|finding| !covers(ignored, &finding.signature));
         }
         findings.sort_by_key(|finding| finding.impact);
-        let worst = findings.first().map(|finding| finding.verdict.clone());
-        let of_calls = worst.or(undecided.clone()).map(RunFinding::from);
-        Report {
-            verdict: of_calls.unwrap_or_default().or(ending).verdict,
+        // A cause of its own has taken the place of the ending, unless it is ignored.
+        let is_listed = ending.kind == VerdictKind::Violation
+            && matches!(ending.property(), Some(Property::P9 | Property::Scenario));
+        let is_other = !ending.is_ok()
+            && ending.kind != VerdictKind::Stuck
+            && ending.property() != Some(Property::Scenario);
+        let other_failure = is_other.then(|| ending.clone()).or(undecided.clone());
+        let stuck = lack_of_progress(history, &ending);
+        let ending = stuck.clone().or((!is_listed).then_some(ending));
+        let of_calls = findings.first().cloned().or(undecided);
+        findings.extend(stuck);
+        let verdict = of_calls.unwrap_or_default().or(ending.unwrap_or_default());
+        Diagnosis {
+            other_failure: other_failure.filter(|_| !verdict.is_ok()),
+            verdict,
             findings,
             tolerated: self.tolerated,
-            undecided,
             coverage: self.coverage,
+            ..Diagnosis::default()
         }
     }
 }
 
+/// Returns the finding for a crash or another lack of progress, if the run has ended with one.
+fn lack_of_progress(history: &History, ending: &Verdict) -> Option<Verdict> {
+    let mut annotations = history.annotations();
+    match annotations.find(|it| it.kind == AnnotationKind::Crash) {
+        _ if ending.is_ok() => None,
+        Some(crash) => {
+            let trace = crash.description.lines().map(str::to_owned).collect();
+            Some(crash_finding(ending.clone().with_explanation(trace)))
+        }
+        None => (ending.kind == VerdictKind::Stuck).then(|| Verdict {
+            signature: causes::STUCK.to_owned(),
+            cause_headline: "the cluster stopped serving".to_owned(),
+            impact: Some(ViolationImpact::NoProgress),
+            ..ending.clone()
+        }),
+    }
+}
+
 /// Keeps the violation with the most severe impact for each signature, or the first of several such.
-fn worst_by_signature(list: Vec<ListedFinding>) -> BTreeMap<String, Finding> {
-    let mut worst: BTreeMap<String, Finding> = BTreeMap::new();
-    for ListedFinding { finding, cause, .. } in list {
-        if let Some((DetailedCause { cause, signature }, headline)) = cause
-            && worst
-                .get(&signature)
-                .is_none_or(|known| cause.impact < known.impact)
+fn worst_by_signature(list: Vec<Verdict>) -> BTreeMap<String, Verdict> {
+    let mut worst: BTreeMap<String, Verdict> = BTreeMap::new();
+    for finding in list {
+        if worst
+            .get(&finding.signature)
+            .is_none_or(|known| finding.impact < known.impact)
         {
-            let finding = Finding {
-                wrong_call: finding.subjects.and_then(|it| it.calls.first().copied()),
-                verdict_headline: Some(headline),
-                ..Finding::new(&signature, cause.impact, cause.headline, finding.verdict)
-            };
-            worst.insert(signature, finding);
+            worst.insert(finding.signature.clone(), finding);
         }
     }
     worst
 }
 
 /// Returns the call from which the store of `finding` was wrong: the write that was wrongly applied, or else its last call.
-fn first_affected(history: &History, finding: &Finding) -> Option<u64> {
-    let mut numbers = finding.verdict.calls.iter().copied();
+fn first_affected(history: &History, finding: &Verdict) -> Option<u64> {
+    let mut numbers = finding.calls.iter().copied();
     if !covers(causes::REJECTED_WRITE_APPLIED.signature, &finding.signature) {
         return numbers.max();
     }
@@ -216,12 +239,4 @@ fn returned_before(history: &History, number: u64) -> BTreeSet<u64> {
         };
     }
     returned
-}
-
-/// Returns the failure recorded at the end of `history`, but only if it says that the members ended the run with
-/// different states.
-pub(crate) fn disagreement(history: &History) -> Option<&Failure> {
-    let failure = history.end()?.err()?;
-    let is_disagreement = failure.property == causes::MEMBERS_DISAGREE.property.id();
-    (is_disagreement && failure.verdict == VerdictKind::Violation).then_some(failure)
 }

@@ -2,11 +2,17 @@
 //! that it may have broken. Calls that a server checks in the same piece of code share a cause, so that one bug is
 //! reported only once.
 
-use super::cause_report::ViolationImpact;
 use crate::property::Property;
+use crate::verdict::ViolationImpact;
+
+/// Beginning of the signatures of findings that contradict the plan, and not the rules of etcd.
+pub const PLAN: &str = "plan";
+
+/// Signature of a cluster that has stopped serving.
+pub const STUCK: &str = "cluster/stuck";
 
 /// The cause of a violation, such as a missing permission check in nested transactions. It holds the fields of a
-/// reported [`Finding`](crate::live::Finding) that do not depend on the particular history.
+/// reported [finding](crate::verdict::Verdict) that do not depend on the particular history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ViolationCause {
     pub(crate) signature: &'static str,
@@ -37,12 +43,18 @@ impl ViolationCause {
 pub(crate) struct DetailedCause {
     pub(crate) cause: ViolationCause,
     pub(crate) signature: String,
+    /// The rule that was broken, if that of the property would mislead.
+    pub(crate) expected: Option<&'static str>,
 }
 
 impl From<ViolationCause> for DetailedCause {
     fn from(cause: ViolationCause) -> DetailedCause {
         let signature = cause.signature.to_owned();
-        DetailedCause { cause, signature }
+        DetailedCause {
+            cause,
+            signature,
+            expected: None,
+        }
     }
 }
 
@@ -89,7 +101,7 @@ pub fn covers(prefix: &str, signature: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Returns whether `name` is spelt like a signature of [`check`](crate::live::check), or like a prefix that [`covers`] one.
+/// Returns whether `name` is spelt like a signature of [`live`](crate::live), or like a prefix that [`covers`] one.
 pub fn is_known_signature(name: &str) -> bool {
     ALL.iter().any(|cause| {
         let details = name.strip_prefix(cause.signature);

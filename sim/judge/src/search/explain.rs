@@ -29,6 +29,8 @@ pub struct NonLinearizabilityExplanation {
     /// Call numbers of the calls that form the counterexample. The responses of these calls contradict each other,
     /// regardless of what any other call returned.
     pub calls: Vec<u64>,
+    /// The call whose response is wrong, if a single one can be identified.
+    pub(crate) culprit: Option<u64>,
     /// Whether the counterexample in `calls` is minimal. It is minimal if ignoring the response of any one of its calls
     /// makes the others linearizable. If this is false, the minimisation reached its step limit before it could show
     /// that.
@@ -65,14 +67,16 @@ pub(super) fn explain<'h>(
     };
     let proof = part.as_ref().unwrap_or(proof);
     let minimised = CounterexampleMinimiser::new(calls, rules, proof, budget).run();
-    let (property, sentence, reason) = match &minimised.refutation {
+    let (property, culprit, sentence, reason) = match &minimised.refutation {
         NonLinearizabilityEvidence::Contradiction(contradiction) => {
             diagnose_contradiction(calls, contradiction)
         }
         NonLinearizabilityEvidence::Search { deepest } => {
             diagnose_failed_search(calls, &minimised, deepest)
         }
-        NonLinearizabilityEvidence::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
+        NonLinearizabilityEvidence::Proved => {
+            ("LIN", None, GENERIC_EXPLANATION.to_owned(), Vec::new())
+        }
     };
     let mut lines = list_counterexample(calls, &minimised);
     lines.extend(reason);
@@ -80,6 +84,7 @@ pub(super) fn explain<'h>(
         property,
         sentence: format!("no order of the calls explains the responses: {sentence}"),
         calls: minimised.set.iter().map(|id| calls[*id].number).collect(),
+        culprit,
         is_minimal: minimised.is_minimal,
         lines,
     }
@@ -116,9 +121,9 @@ fn list_counterexample(
     lines
 }
 
-/// Diagnosis of a violation, as a tuple of the violated property's id, a one-sentence summary, and further lines of
-/// explanation.
-type ViolationDiagnosis = (&'static str, String, Vec<String>);
+/// Diagnosis of a violation, as a tuple of the violated property's id, the wrong call, a one-sentence summary, and
+/// further lines of explanation.
+type ViolationDiagnosis = (&'static str, Option<u64>, String, Vec<String>);
 
 fn diagnose_contradiction(
     calls: &[ObservedCall<'_>],
@@ -145,7 +150,14 @@ fn diagnose_contradiction(
             key.escape_debug()
         ),
     };
-    ("LIN", what, Vec::new())
+    let (ContradictionBetweenResponses::SameRevision { first: culprit, .. }
+    | ContradictionBetweenResponses::Backwards {
+        second: culprit, ..
+    }
+    | ContradictionBetweenResponses::UnwrittenPair {
+        reader: culprit, ..
+    }) = contradiction;
+    ("LIN", Some(calls[*culprit].number), what, Vec::new())
 }
 
 fn diagnose_failed_search(
@@ -157,7 +169,7 @@ fn diagnose_failed_search(
     let mut lines = vec![describe_prefix(calls, deepest, &shown)];
     // The counterexample alone says little about the state, so derive the expected result from an order of all calls.
     let Some(prefix) = longest_prefix(calls, &shown) else {
-        return ("LIN", GENERIC_EXPLANATION.to_owned(), lines);
+        return ("LIN", None, GENERIC_EXPLANATION.to_owned(), lines);
     };
     let (next, state) = (&calls[prefix.next], prefix.state);
     let (property, what) = classify_violation(calls, &shown, next, &state);
@@ -176,7 +188,7 @@ fn diagnose_failed_search(
         "  call {} cannot come next in the order: {what}",
         next.number
     ));
-    (property, what, lines)
+    (property, Some(next.number), what, lines)
 }
 
 /// The longest valid order of calls that the search found in a history that is not linearizable. Also holds the call

@@ -4,8 +4,7 @@
 
 use super::solve::{LinearizationResult, solve};
 use super::{
-    Budget, CallFactsFromOtherCheckers, NonLinearizabilityExplanation, SearchOutcome, calls,
-    find_order, find_order_assuming,
+    Budget, CallFactsFromOtherCheckers, SearchOutcome, calls, find_order, find_order_assuming,
 };
 use crate::model::Refusal;
 use crate::record::{History, HistoryEventKind, Outcome};
@@ -81,16 +80,24 @@ pub(crate) fn finds_order_quickly(
 pub(crate) fn check_order(history: &History, assumptions: &CallFactsFromOtherCheckers) -> Verdict {
     match find_order_assuming(history, assumptions, FULL_BUDGET) {
         SearchOutcome::Ordered => Verdict::ok(),
-        SearchOutcome::Impossible(explanation) => violation(explanation),
-        SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
+        SearchOutcome::Impossible(found) => Verdict::violation(found.property, found.sentence)
+            .citing_property()
+            .about(found.calls)
+            .revealed_by(found.culprit)
+            .with_explanation(found.lines),
+        SearchOutcome::Misfit { call, sentence } => {
+            Verdict::undecided("P4", sentence).about(vec![call])
+        }
         SearchOutcome::Open { ordered, required } => {
             let sentence = format!(
                 "the linearization search reached its work limit without a result; its longest valid order has \
                  {ordered} of the {required} calls"
             );
-            undecided("search", sentence, Vec::new())
+            Verdict::undecided("search", sentence)
         }
-        SearchOutcome::Unreadable { call, sentence } => undecided("history", sentence, vec![call]),
+        SearchOutcome::Unreadable { call, sentence } => {
+            Verdict::undecided("history", sentence).about(vec![call])
+        }
     }
 }
 
@@ -109,7 +116,7 @@ pub(crate) fn check_unanswered(history: &History) -> Option<Verdict> {
     let has_calls = events().any(|what| matches!(what, HistoryEventKind::Invoke { .. }));
     let sentence = "no informative responses: the outcome of every call is unknown";
     (has_calls && !events().any(is_known))
-        .then(|| undecided("history", sentence.to_owned(), Vec::new()))
+        .then(|| Verdict::undecided("history", sentence.to_owned()))
 }
 
 /// Returns a violation if any call was rejected with etcd's error "revision of auth store is old". That error is always
@@ -128,10 +135,14 @@ fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
     });
     let first = calls.min()?;
     let sentence = format!(
-        "call {first} was refused with `{}`, which is never correct for a simple token [P18]",
+        "call {first} was refused with `{}`, which is never correct for a simple token",
         Refusal::OldRevision.text()
     );
-    Some(Verdict::violation("P18", sentence, vec![first]))
+    Some(
+        Verdict::violation("P18", sentence)
+            .citing_property()
+            .about(vec![first]),
+    )
 }
 
 /// Double-checks a verdict that the checker derived from the events that the members recorded. The second check ignores
@@ -182,8 +193,7 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
         }
         SearchOutcome::Ordered => {
             if verdict.property.as_deref() == Some("LIN") {
-                verdict.sentence.push_str(
-                    "; the order that the members recorded is wrong, but another order explains the responses",
+                verdict.add_remark("the order that the members recorded is wrong, but another order explains the responses",
                 );
             }
             let line = "the responses alone do not prove this violation; that takes the members' own records";
@@ -247,30 +257,11 @@ fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
                 "the members' records pass all checks, but {}",
                 counterexample.sentence
             );
-            Verdict {
-                explanation: counterexample.lines,
-                ..undecided("judge", sentence, counterexample.calls)
-            }
+            Verdict::undecided("judge", sentence)
+                .about(counterexample.calls)
+                .with_explanation(counterexample.lines)
         }
         _ => verdict,
-    }
-}
-
-fn violation(counterexample: NonLinearizabilityExplanation) -> Verdict {
-    let sentence = format!("{} [{}]", counterexample.sentence, counterexample.property);
-    Verdict {
-        explanation: counterexample.lines,
-        ..Verdict::violation(counterexample.property, sentence, counterexample.calls)
-    }
-}
-
-fn undecided(layer: &str, sentence: String, calls: Vec<u64>) -> Verdict {
-    Verdict {
-        kind: VerdictKind::Undecided,
-        property: Some(layer.to_owned()),
-        sentence,
-        calls,
-        explanation: Vec::new(),
     }
 }
 

@@ -5,12 +5,12 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::report_directory::read_orders;
 use gatehouse_check::file_error::with_path;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::plan::{self, scenarios};
 use gatehouse_sim::quoting::quoted;
-use gatehouse_sim::report::{self, CheckedRun};
+use gatehouse_sim::report::RunPage;
 use gatehouse_sim::run::settings;
 use gatehouse_sim::run_name;
 use gatehouse_sim::shrink::is_failure;
@@ -21,20 +21,17 @@ use std::path::{Path, PathBuf};
 pub(super) fn write_page(
     file: &Path,
     history: &History,
-    checked: &CheckedRun,
+    verdict: &Verdict,
+    findings: &[Verdict],
     args: &ValidatedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
     let run = StoredRun::find(file, history);
-    let text = report::page_with_orders(
-        &run.name,
-        history,
-        checked,
-        &run.commands(&checked.finding, args),
-        run.plan_text().as_deref(),
-        read_orders(file).as_ref(),
-    );
-    std::fs::write(&page, text).map_err(with_path(&page))?;
+    let mut it = RunPage::new(history, verdict, findings);
+    (it.again, it.plan) = (run.commands(verdict, args), run.plan_text());
+    it.orders = read_orders(file).and_then(|orders| serde_json::to_value(orders).ok());
+    it.name = run.name;
+    std::fs::write(&page, it.to_html()).map_err(with_path(&page))?;
     Ok(page)
 }
 
@@ -85,7 +82,7 @@ impl<'s> StoredRun<'s> {
     }
 
     /// Returns the command lines that repeat and minimise the run.
-    pub(super) fn commands(&self, finding: &RunFinding, args: &ValidatedArgs) -> Vec<String> {
+    pub(super) fn commands(&self, finding: &Verdict, args: &ValidatedArgs) -> Vec<String> {
         let (plan, run) = (
             self.file.with_extension("toml"),
             quoted(self.history.header.run_name()),
@@ -99,17 +96,17 @@ impl<'s> StoredRun<'s> {
         }
         let unknown = format!("PLAN.toml:{run}");
         let name = self.plan.as_ref().map_or(&unknown, |_| &self.name);
-        let shrink = is_failure(&finding.verdict).then_some("shrink");
+        let shrink = is_failure(finding).then_some("shrink");
         let commands = ["replay"].into_iter().chain(shrink);
         Vec::from_iter(commands.map(|it| format!("{} {it} {name}{}", args.program, self.options())))
     }
 
     pub(super) fn description(
         &self,
-        finding: &RunFinding,
+        finding: &'s Verdict,
         args: &ValidatedArgs,
     ) -> RunDescription<'s> {
-        let mut it = RunDescription::of_history(&self.name, self.history, finding.clone());
+        let mut it = RunDescription::of_history(&self.name, self.history, finding);
         it.file = Some(self.file);
         match self.plan_text().and_then(|text| toml::from_str(&text).ok()) {
             Some(plan) if !is_from_real_cluster(self.history) => {

@@ -58,9 +58,7 @@ pub(crate) fn execute(
         }
         if let Some(stored) = stored_failure {
             let is_same = |it: &Verdict| (it.kind, &it.property) == (stored.kind, &stored.property);
-            let result = match is_same(&run.verdict)
-                || run.notes.failures.iter().any(|it| is_same(&it.verdict))
-            {
+            let result = match is_same(&run.verdict) || run.notes.failures.iter().any(is_same) {
                 true => "repeated",
                 false => {
                     "did not repeat; its history is kept. One run does not confirm a fix, so try other seeds too"

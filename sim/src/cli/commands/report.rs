@@ -13,12 +13,12 @@ use crate::cli::run_log;
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
 use gatehouse_check::report::report_jepsen;
 use gatehouse_judge::abbreviate::abbreviated;
-use gatehouse_judge::finding::RunFinding;
+
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::verdict_of;
-use gatehouse_sim::report::{self, CheckedRun};
+use gatehouse_judge::{Diagnosis, Effort, judge, verdict_of};
+use gatehouse_sim::report;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -54,7 +54,7 @@ pub(crate) fn execute(
     }
     match read_history(path, jepsen, &|_| None)? {
         AnyHistory::Native(history) => {
-            report_history(path, &history, &CheckedRun::of(&history), args, out)?
+            report_history(path, &history, &judge(&history, Effort::Full), args, out)?
         }
         AnyHistory::Jepsen(history) => {
             drop(report_jepsen(path, &history, jepsen, args.format, out)?)
@@ -68,14 +68,14 @@ pub(crate) fn execute(
 fn report_history(
     file: &Path,
     history: &History,
-    checked: &CheckedRun,
+    checked: &Diagnosis,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
-    let finding @ RunFinding { verdict, .. } = &checked.finding;
-    let page = write_page(file, history, checked, args)?;
-    let (header, story) = (&history.header, report::story(history, finding));
-    let race = report::race(history, finding);
+    let verdict = &checked.verdict;
+    let page = write_page(file, history, verdict, &checked.findings, args)?;
+    let (header, story) = (&history.header, report::story(history, verdict));
+    let race = report::race(history, verdict);
     match args.format {
         OutputFormat::Json => json_line(
             out,
@@ -93,7 +93,7 @@ fn report_history(
         )?,
         OutputFormat::Text => {
             StoredRun::find(file, history)
-                .description(finding, args)
+                .description(verdict, args)
                 .print(out)?;
             if !race.is_empty() {
                 writeln!(out, "    calls and faults in brief:")?;
@@ -152,15 +152,15 @@ fn add_histories(
         }
         let mut run = match read_history(&file, jepsen, &|_| None) {
             Ok(AnyHistory::Native(history)) => {
-                let checked = CheckedRun::of(&history);
-                if checked.finding.is_ok() && args.format == OutputFormat::Text {
+                let checked = judge(&history, Effort::Full);
+                if checked.verdict.is_ok() && args.format == OutputFormat::Text {
                     // The details of a passing run are only shown on its page.
-                    let page = write_page(&file, &history, &checked, args)?;
+                    let page = write_page(&file, &history, &checked.verdict, &[], args)?;
                     writeln!(out, "page: {}", page.display())?;
                 } else {
                     report_history(&file, &history, &checked, args, out)?;
                 }
-                StoredRunResult::from_history(&history, checked.finding.verdict, Some(file))
+                StoredRunResult::from_history(&history, checked.verdict, Some(file))
             }
             Ok(AnyHistory::Jepsen(history)) => {
                 let verdict = report_jepsen(&file, &history, jepsen, args.format, out)?;

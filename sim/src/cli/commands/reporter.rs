@@ -8,9 +8,9 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_wrapped};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
-use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
+use gatehouse_clients::findings::{FindingTable, Reproduction};
 use gatehouse_clients::plural::counted;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, FinishedRun};
@@ -37,7 +37,7 @@ pub(crate) struct RunReporter<'r, W: Write> {
     /// The failures of the runs on etcd, by cause.
     pub(super) findings: FindingTable,
     /// The failures of the last run that are better examples of their cause than those in `findings` were.
-    pub(super) new_examples: Vec<PlanFailure>,
+    pub(super) new_examples: Vec<Verdict>,
     runs: u128,
     pub(super) notes: PlanNotes,
     /// Whether the batch has all scenarios, whose notes may be too many to list.
@@ -148,8 +148,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.new_examples.clear();
         self.runs += 1;
         for failure in failures {
-            let plan = (&*run.scenario, run.seed);
-            let is_new = self.findings.count(failure, plan, self.runs);
+            let is_new = self.findings.count(failure, &run.history, self.runs);
             let key = format!("{} {}", run.scenario, run.seed);
             self.findings
                 .run_names
@@ -162,7 +161,9 @@ impl<'r, W: Write> RunReporter<'r, W> {
                 let note = format!("{new}finding {} in {name}", failure.signature);
                 self.warn(&note, ExitStatus::Success);
             }
-            if let Some(history) = history.filter(|_| self.findings.needs_reproduction(failure)) {
+            if let Some(history) =
+                history.filter(|_| self.findings.needs_reproduction(failure, &run.history))
+            {
                 let example = reproduction(self.args, name, history);
                 self.findings.set_reproduction(failure, example);
                 self.new_examples.push(failure.clone());

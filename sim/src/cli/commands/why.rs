@@ -90,14 +90,13 @@ pub(crate) fn execute(
         args.replay_options(run.bug)
     );
     let page = plan_file.with_extension("why.html");
-    let html = report::page_with_explanation(
-        &name,
-        &run.history,
-        &report::CheckedRun::new(run.finding(), run.report().cloned()),
-        &replay,
-        &plan::text(&spec.plan),
-        &explanation,
+    let mut content = report::RunPage::new(&run.history, &run.verdict, &run.notes.failures);
+    (content.name, content.again) = (name.clone(), vec![replay.clone()]);
+    (content.plan, content.why) = (
+        Some(plan::text(&spec.plan)),
+        serde_json::to_value(&explanation).ok(),
     );
+    let html = content.to_html();
     std::fs::write(&page, html).map_err(with_path(&page))?;
     match args.format {
         OutputFormat::Json => json_line(

@@ -116,6 +116,7 @@ impl<'h> CallScan<'_, 'h> {
             text,
             is_blamed,
             call: number,
+            is_clock_fault: false,
             importance: if is_blamed {
                 Importance::Cause
             } else {

@@ -1,7 +1,7 @@
 //! The steps of a race that happen to members: faults, restarts, snapshots, changes of keys, and delays.
 
 use super::step::{Importance, Participant, RaceStep};
-use super::subjects::{RaceSubjects, annotations, numbers_after};
+use super::subjects::{RaceSubjects, annotations};
 use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, FaultEvent, History, HistoryEventKind, RaftMessageDeliveryOutcome,
@@ -191,6 +191,19 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     );
     let (mut started, mut keys, mut has_leader) = (BTreeSet::new(), BTreeMap::new(), false);
     for (number, event) in history.events.iter().enumerate() {
+        let fault = FaultEvent::of(&event.what);
+        let members = match (fault, &event.what) {
+            (Some(FaultEvent::ForceNewCluster { .. }), _) => Vec::new(),
+            (Some(fault), _) => fault.members(),
+            (_, HistoryEventKind::Installed(snapshot)) => vec![snapshot.member],
+            (
+                _,
+                HistoryEventKind::Started { member, .. }
+                | HistoryEventKind::KeysLoaded { member, .. }
+                | HistoryEventKind::Role { member, .. },
+            ) => vec![*member],
+            _ => continue,
+        };
         let (label, text, importance) = match &event.what {
             HistoryEventKind::Started { member, index } => {
                 match describe_start(*member, *index, started.insert(*member), has_leader) {
@@ -247,7 +260,10 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             at_us: event.at_us,
             event: number,
             kind: "fault",
-            from: member_in(&text, preferred).filter(|_| label != "new cluster"),
+            from: members
+                .into_iter()
+                .min_by_key(|it| !preferred.contains(it))
+                .map(Participant::Member),
             to: None,
             label: label.to_owned(),
             text: if label == "fault" && !preferred.is_empty() {
@@ -258,6 +274,10 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             is_blamed: false,
             call: None,
             importance,
+            is_clock_fault: matches!(
+                fault,
+                Some(FaultEvent::ClockDrift { .. } | FaultEvent::ClockOffset { .. })
+            ),
         });
     }
     steps.sort_by_key(|step| step.at_us);
@@ -310,14 +330,6 @@ fn describe_start(
     })
 }
 
-/// Returns a member that `text` names, if possible one of `preferred`.
-fn member_in(text: &str, preferred: &[u64]) -> Option<Participant> {
-    let members = numbers_after("n", text);
-    members
-        .min_by_key(|member| !preferred.contains(member))
-        .map(Participant::Member)
-}
-
 /// Returns the scheduled delays, the holds, and the longest random delays of the blamed call and the logins among `steps`.
 /// A delay does not name its call, so a step is matched with a delay that [fits it](can_have_delayed), or with one that
 /// stalled its member at that time.
@@ -366,10 +378,9 @@ pub(super) fn delays(
     all.chain(holds(history)).collect()
 }
 
-/// Whether `step` can follow the window of `delay`, which the end of its description names.
+/// Whether `step` can follow the window of `delay`.
 fn can_have_delayed(delay: &Annotation, step: &RaceStep, is_login: bool) -> bool {
-    let is_at =
-        |point: ServerDelayPoint| delay.description.ends_with(&format!("({})", point.name()));
+    let is_at = |point: ServerDelayPoint| delay.window.as_deref() == Some(point.name());
     let Some(gap_us) = step.at_us.checked_sub(delay.until_us) else {
         return false;
     };
@@ -415,5 +426,6 @@ fn annotated(
         is_blamed: false,
         call: None,
         importance,
+        is_clock_fault: false,
     }
 }

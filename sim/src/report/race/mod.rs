@@ -2,21 +2,19 @@
 //! them, and the delays and faults at those members. The terminal prints the most important steps, and the page draws
 //! them as a sequence diagram.
 
-mod access;
 mod calls;
 mod disturbances;
 mod step;
 mod subjects;
 
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind};
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::Verdict;
+
 use std::cmp::Reverse;
 use step::Importance;
 pub(super) use step::RaceStep;
 use subjects::RaceSubjects;
-pub(super) use subjects::subjects_of;
 
 /// The properties whose violation a fault of a clock can explain.
 const CLOCK_DEPENDENT: [Property; 6] = [
@@ -30,15 +28,12 @@ const CLOCK_DEPENDENT: [Property; 6] = [
 
 /// Returns at most `count` steps of the race behind `finding`, in time order. The result is empty if the run did not
 /// fail, or if nothing in the history is related to the verdict.
-pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Vec<RaceStep> {
-    if !matches!(
-        finding.verdict.kind,
-        VerdictKind::Violation | VerdictKind::Stuck
-    ) {
+pub(super) fn steps(history: &History, finding: &Verdict, count: usize) -> Vec<RaceStep> {
+    if !finding.is_failure() {
         return Vec::new();
     }
-    let (found, property) = (subjects_of(finding), finding.property());
-    let subjects = RaceSubjects::new(history, &found, property);
+    let (found, property) = (&finding.subjects, finding.property());
+    let subjects = RaceSubjects::new(history, found);
     let mut steps = calls::steps(history, &subjects);
     let mut inconsistency = disturbances::inconsistency(&subjects);
     // It matters to a call only if it came first, so it does not extend that race.
@@ -75,11 +70,12 @@ pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Ve
     };
     steps.extend(disturbances::delays(history, &subjects, &steps));
     steps.extend(inconsistency);
-    steps.extend(disturbances::steps(history, &subjects, span));
-    let is_about_time = property.is_some_and(|it| CLOCK_DEPENDENT.contains(&it));
-    steps.retain(|step| {
-        step.at_us <= span.1 && (is_about_time || !step.text.starts_with("fault: clock"))
+    let mut faults = disturbances::steps(history, &subjects, span);
+    faults.retain(|step| {
+        !step.is_clock_fault || property.is_some_and(|it| CLOCK_DEPENDENT.contains(&it))
     });
+    steps.extend(faults);
+    steps.retain(|step| step.at_us <= span.1);
     // Such a verdict is about something that a member lost after the call.
     if subjects.blamed.is_some() && property == Some(Property::P24) && !found.indexes.is_empty() {
         steps.extend(disturbances::next_replacement(history, &subjects, span.1));

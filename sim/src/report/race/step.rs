@@ -39,6 +39,8 @@ pub(in crate::report) struct RaceStep {
     pub(in crate::report) call: Option<u64>,
     #[serde(skip)]
     pub(super) importance: Importance,
+    #[serde(skip)]
+    pub(super) is_clock_fault: bool,
     /// Position of the step's event in the history, which orders steps of the same time.
     #[serde(skip)]
     pub(super) event: usize,

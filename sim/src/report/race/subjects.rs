@@ -1,10 +1,10 @@
 //! Looks up the subjects of a finding in the history, and adds the earlier calls that may explain it.
 
-use super::access;
+use gatehouse_judge::access_changes;
 use gatehouse_judge::calls::{self, Call};
-use gatehouse_judge::finding::{RunFinding, Subjects};
-use gatehouse_judge::operations::{is_auth_change, leaf_ops};
-use gatehouse_judge::property::Property;
+use gatehouse_judge::operations::leaf_ops;
+use gatehouse_judge::subjects::Subjects;
+
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, History, HistoryEventKind, IssuedJwt, Op,
 };
@@ -40,11 +40,7 @@ pub(super) struct RaceSubjects<'h> {
 }
 
 impl<'h> RaceSubjects<'h> {
-    pub(super) fn new(
-        history: &'h History,
-        found: &Subjects,
-        property: Option<Property>,
-    ) -> RaceSubjects<'h> {
+    pub(super) fn new(history: &'h History, found: &Subjects) -> RaceSubjects<'h> {
         let is_member = |number: &u64| (1..=history.header.members).contains(number);
         let mut subjects = RaceSubjects {
             calls: calls::read(history),
@@ -80,13 +76,15 @@ impl<'h> RaceSubjects<'h> {
         let mut differences = annotations(history, AnnotationKind::Inconsistency);
         subjects.inconsistency = differences.find(|found| subjects.members.contains(&found.member));
         if let Some(found) = subjects.inconsistency.filter(|_| subjects.blamed.is_none()) {
-            subjects.indexes = numbers_after("index ", &found.description).collect();
+            subjects.indexes = BTreeSet::from_iter(found.index);
         }
         if let Some(number) = subjects.earlier_call_of_same_user(history) {
             subjects.has_user_of_earlier_call = true;
             subjects.name(number);
         }
-        subjects.add_access_changes(property);
+        if let Some(blamed) = subjects.blamed.map(|number| subjects.calls[&number]) {
+            subjects.access_changes = access_changes(history, &subjects.calls, &blamed);
+        }
         // Otherwise the verdict is about what became of the call later, or has found that its member lagged.
         if found.indexes.is_empty() {
             for number in subjects.earlier_calls_on_same_object() {
@@ -109,39 +107,6 @@ impl<'h> RaceSubjects<'h> {
             self.blamed.get_or_insert(number);
             self.named_calls.insert(number);
             self.members.push(call.member);
-        }
-    }
-
-    /// Finds the changes of the blamed caller's access. If `property` is about such a change and the verdict names none,
-    /// names the last one before the response.
-    fn add_access_changes(&mut self, property: Option<Property>) {
-        let Some(blamed) = self.blamed.map(|number| self.calls[&number]) else {
-            return;
-        };
-        self.access_changes = access::changes(&self.calls, &blamed, self.user_of(&blamed));
-        let mut others = self.named_calls.iter().filter(|it| **it != blamed.number);
-        if others.any(|number| is_auth_change(self.calls[number].op)) {
-            return;
-        }
-        let changes = self.access_changes.iter().map(|number| &self.calls[number]);
-        let last = changes.rev().find(|change| {
-            (change.number < blamed.number || change.ended_us < blamed.ended_us)
-                && change.client != "setup"
-                && property.is_some_and(|it| access::can_explain(change, &blamed, it))
-        });
-        if let Some(number) = last.map(|change| change.number) {
-            self.name(number);
-        }
-    }
-
-    fn user_of(&self, call: &Call<'h>) -> Option<&'h str> {
-        match (call.op, call.token) {
-            (Op::Login { user, .. }, _) => Some(user),
-            (_, None) => self.certificates.get(call.client).copied(),
-            (_, Some(token)) => match self.calls.get(&token)?.op {
-                Op::Login { user, .. } => Some(user),
-                _ => self.own_jwts.get(&token).map(|jwt| jwt.user.as_str()),
-            },
         }
     }
 
@@ -233,23 +198,6 @@ impl<'h> RaceSubjects<'h> {
     }
 }
 
-/// Returns the subjects of `finding`. A bare verdict has them only in its sentence: one that an earlier release stored, one
-/// that a program passes in, or one of the search for a linearization, whose public result cannot gain a field.
-pub(in crate::report) fn subjects_of(finding: &RunFinding) -> Subjects {
-    finding.subjects.as_deref().cloned().unwrap_or_else(|| {
-        let after = |prefix| numbers_after(prefix, &finding.verdict.sentence);
-        Subjects::at(
-            &Vec::from_iter(after("n")),
-            after("index ").next().filter(|_| {
-                finding.verdict.calls.is_empty() && finding.property() != Some(Property::P10)
-            }),
-        )
-        .with_calls(after("call ").take(1))
-        .with_calls(finding.verdict.calls.clone())
-        .with_related(after("call ").chain(after("login ")))
-    })
-}
-
 /// Returns the call whose log entry created the key-value revision `revision`.
 fn writer_of(history: &History, revision: i64) -> Option<u64> {
     let events = || history.events.iter().map(|event| &event.what);
@@ -293,16 +241,6 @@ fn writes_any(op: &Op, keys: &BTreeSet<&str>) -> bool {
         _ => op
             .as_put()
             .is_some_and(|put| keys.contains(put.key.as_str())),
-    })
-}
-
-/// Returns the numbers that follow `prefix` in `text`, wherever `prefix` begins a word.
-pub(super) fn numbers_after<'t>(prefix: &'t str, text: &'t str) -> impl Iterator<Item = u64> + 't {
-    text.match_indices(prefix).filter_map(move |(at, _)| {
-        let rest = &text[at + prefix.len()..];
-        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-        let begins_word = !text[..at].ends_with(char::is_alphanumeric);
-        digits.parse().ok().filter(|_| begins_word)
     })
 }
 

@@ -16,9 +16,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::{Jwt, JwtSettings, KeyFileReader};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, KEY_ROTATIONS_MAX, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt};
+use gatehouse_judge::verdict::Verdict;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
@@ -70,7 +70,7 @@ struct JwtKeyState {
     /// identity provider, its description for the history.
     external_tokens: BTreeMap<String, (u64, Option<IssuedJwt>)>,
     /// First violation of the promises about loading keys.
-    violation: Option<RunFinding>,
+    violation: Option<Verdict>,
     log_lines: ExpectedKeyLogLines,
 }
 
@@ -100,7 +100,7 @@ impl JwtKeyState {
     /// Keeps the first violation. An error in `checked` is a sentence about `member`, without its subject.
     fn report(&mut self, member: u64, checked: Result<(), String>) {
         if let Err(problem) = checked {
-            let finding = RunFinding::violation(Property::P7, format!("n{member} {problem}"));
+            let finding = Verdict::violation(Property::P7, format!("n{member} {problem}"));
             self.violation.get_or_insert(finding.about_member(member));
         }
     }
@@ -124,7 +124,7 @@ impl JwtKeyState {
                 "the JWT from call {call} has the kid {named}, but the kid of its key in the JWKS file is {listed}"
             );
             self.violation
-                .get_or_insert(RunFinding::violation(Property::P7, sentence).about(vec![call]));
+                .get_or_insert(Verdict::violation(Property::P7, sentence).about(vec![call]));
         }
         Some(key)
     }
@@ -281,7 +281,7 @@ impl SimulatedJwtKeys {
     }
 
     /// Returns the first violation of the promises about loading JWT keys.
-    pub(crate) fn violation(&self) -> Option<RunFinding> {
+    pub(crate) fn violation(&self) -> Option<Verdict> {
         self.state()?.violation.clone()
     }
 

@@ -16,9 +16,10 @@ use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan};
 use gatehouse_clients::token::ClientToken;
-use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{HistoryEventKind, Op, Outcome};
+use gatehouse_judge::subjects::Subjects;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ const ISSUED_TTL_S: u64 = 3_600;
 ///
 /// # Errors
 /// Returns an error if a step does not succeed within its time limit, or if the plan itself prevents the check.
-pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), RunFinding> {
+pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), Verdict> {
     let healed_at = Instant::now();
     let members: Vec<_> = (1..=context.cluster.size())
         .map(|member| {
@@ -109,7 +110,7 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), RunFinding> {
         })
         .collect();
     let mut token = None;
-    let mut failure = RunFinding::default();
+    let mut failure = Verdict::default();
     let timed_out = |sentence| no_progress::finding(context, sentence);
     for member in members {
         // Every task stops at its own deadline. Await all of them, so that none is aborted in the middle of a call.
@@ -144,7 +145,7 @@ async fn read_at_learners(
     context: &Arc<RunContext>,
     token: Option<ClientToken>,
     healed_at: Instant,
-) -> Result<(), RunFinding> {
+) -> Result<(), Verdict> {
     let (clients, context) = (context.cluster.clients(), Arc::clone(context));
     let reads = clients.spawn(async move {
         let machines = 1..=context.cluster.size();
@@ -191,7 +192,7 @@ impl LivenessCheckClient {
         }
     }
 
-    async fn log_in_and_write(mut self) -> Result<Option<ClientToken>, RunFinding> {
+    async fn log_in_and_write(mut self) -> Result<Option<ClientToken>, Verdict> {
         let key = match &self.user {
             None => "liveness".to_owned(),
             Some(user) => user.key.clone(),
@@ -279,7 +280,7 @@ impl LivenessCheckClient {
         &mut self,
         op: &Op,
         token: Option<&ClientToken>,
-    ) -> Result<Option<CompletedCall>, RunFinding> {
+    ) -> Result<Option<CompletedCall>, Verdict> {
         while (self.is_due)(&self.context.cluster, self.member) {
             let call = CallParams {
                 member: self.member,
@@ -371,7 +372,7 @@ fn get_all(serializable: bool) -> Op {
 async fn record_hashes(
     context: &Arc<RunContext>,
     mut token: Option<ClientToken>,
-) -> Result<(), RunFinding> {
+) -> Result<(), Verdict> {
     let timed_out = |sentence| no_progress::finding(context, sentence);
     let mut hashes_by_index: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
     let (start, limits) = (Instant::now(), LivenessCheckTimeouts::of(&context.plan));
@@ -467,7 +468,7 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
 }
 
 /// Checks that every removed member stops. A spare machine that never managed to join has nothing to stop.
-pub(crate) async fn check_removed_members(context: &RunContext) -> Result<(), RunFinding> {
+pub(crate) async fn check_removed_members(context: &RunContext) -> Result<(), Verdict> {
     let (start, limit) = (
         Instant::now(),
         LivenessCheckTimeouts::of(&context.plan).service,
@@ -492,7 +493,7 @@ pub(crate) async fn check_removed_members(context: &RunContext) -> Result<(), Ru
             let sentence = format!(
                 "n{member} was removed, and still runs {seconds} s after the cluster has recovered"
             );
-            return Err(RunFinding::violation(Property::P17, sentence).about_member(member));
+            return Err(Verdict::violation(Property::P17, sentence).about_member(member));
         }
         sleep(RETRY_DELAY).await;
     }

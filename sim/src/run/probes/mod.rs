@@ -17,13 +17,13 @@ mod session;
 use super::context::RunContext;
 use gatehouse_clients::plan::ExtraCheck;
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
+use gatehouse_judge::verdict::Verdict;
 use session::RootSession;
 use std::sync::Arc;
 
 /// Makes the checks that need a running cluster, and then the check that stops a member.
-pub(super) async fn run(context: Arc<RunContext>) -> Result<(), RunFinding> {
+pub(super) async fn run(context: Arc<RunContext>) -> Result<(), Verdict> {
     let mut voters = context.cluster.voters();
     let (mut session, checks) = (RootSession::new(&context), &context.plan.checks);
     let rng = &mut Rng::new(context.seed, RngPurpose::ExtraChecks);
@@ -50,6 +50,6 @@ pub(super) async fn run(context: Arc<RunContext>) -> Result<(), RunFinding> {
     Ok(())
 }
 
-fn violation_of(property: Property, member: u64) -> impl Fn(String) -> RunFinding {
-    move |sentence| RunFinding::violation(property, sentence).about_member(member)
+fn violation_of(property: Property, member: u64) -> impl Fn(String) -> Verdict {
+    move |sentence| Verdict::violation(property, sentence).about_member(member)
 }

@@ -2,19 +2,19 @@
 
 use crate::run::context::RunContext;
 use gatehouse_clients::plan::FaultKind;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
+use gatehouse_judge::verdict::Verdict;
 
-pub(crate) fn finding(context: &RunContext, sentence: String) -> RunFinding {
+pub(crate) fn finding(context: &RunContext, sentence: String) -> Verdict {
     let plan = &context.plan;
     // Only Gatehouse promises to serve every call of a slow cluster in time.
     let is_healthy = context.cluster.etcd().is_none() && plan.is_healthy();
     if let Some(problem) = plan.unsuitable_setting().or_else(|| lost_quorum(context)) {
-        RunFinding::undecided(Property::P17, format!("{sentence}; {problem}"))
+        Verdict::undecided(Property::P17, format!("{sentence}; {problem}"))
     } else if is_healthy {
-        RunFinding::violation(Property::P22, sentence)
+        Verdict::violation(Property::P22, sentence)
     } else {
-        RunFinding::stuck(sentence)
+        Verdict::stuck(sentence)
     }
 }
 

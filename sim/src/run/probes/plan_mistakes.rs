@@ -5,9 +5,9 @@ use crate::run::context::RunContext;
 use gatehouse_clients::calls::{CallParams, RecordingClient};
 use gatehouse_clients::plan::{Plan, SimpleTokenConfig};
 use gatehouse_clients::token::ClientToken;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{HistoryEventKind, Op};
+use gatehouse_judge::verdict::Verdict;
 use std::time::Duration;
 
 pub(super) const NO_SPACE: &str = "database space exceeded";
@@ -16,7 +16,7 @@ pub(super) const NO_SPACE: &str = "database space exceeded";
 const PUT_BYTES_MAX: i64 = 1 << 10;
 
 /// Returns an error if `plan` explains why the cluster keeps rejecting `op` with `message`.
-pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), RunFinding> {
+pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), Verdict> {
     let limit = plan.tokens.total_max;
     let problem = match message.trim_start_matches("etcdserver: ") {
         text if text.contains("authentication failed") => {
@@ -38,7 +38,7 @@ pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), RunFindin
         }
         _ => return Ok(()),
     };
-    Err(RunFinding::undecided(
+    Err(Verdict::undecided(
         Property::P17,
         format!("the liveness check {problem}"),
     ))
@@ -51,7 +51,7 @@ pub(super) async fn check_etcd_quota(
     caller: &mut RecordingClient,
     token: Option<&ClientToken>,
     timeout: Duration,
-) -> Result<(), RunFinding> {
+) -> Result<(), Verdict> {
     for member in (1..=context.cluster.size()).filter(|it| !context.cluster.is_out_of_service(*it))
     {
         let op = &Op::Status {};
@@ -77,7 +77,7 @@ pub(super) async fn check_etcd_quota(
             let sentence = format!(
                 "the liveness check cannot write, because the database of n{member} is full: etcd.quota_kib must leave room after the last step"
             );
-            return Err(RunFinding::undecided(Property::P17, sentence));
+            return Err(Verdict::undecided(Property::P17, sentence));
         }
     }
     Ok(())

@@ -3,9 +3,9 @@
 
 use super::liveness::{LivenessCheckTimeouts, RETRY_DELAY};
 use crate::run::context::RunContext;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind, Op};
+use gatehouse_judge::verdict::Verdict;
 use madsim::runtime::Handle;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +40,7 @@ const LASTING_TASKS: [(&str, u64, u64); 13] = [
 ];
 
 /// Checks the number of raft messages and of syncs so far, if the plan describes a healthy cluster.
-pub(crate) fn check_budget(context: &RunContext) -> Result<(), RunFinding> {
+pub(crate) fn check_budget(context: &RunContext) -> Result<(), Verdict> {
     let (plan, cluster) = (&context.plan, &context.plan.cluster);
     if !plan.is_healthy() || context.cluster.etcd().is_some() {
         return Ok(());
@@ -101,7 +101,7 @@ fn elapsed_and_waiting_ms(events: &[Event], heartbeat_ms: u64) -> (u64, u64) {
 }
 
 /// Ends the history, and waits until each running member has been idle once.
-pub(crate) async fn check_idle(context: &RunContext) -> Result<(), RunFinding> {
+pub(crate) async fn check_idle(context: &RunContext) -> Result<(), Verdict> {
     context.recorder.close();
     let (cluster, start) = (&context.cluster, Instant::now());
     // A task that the simulator has delayed ends only with its delay.
@@ -147,6 +147,6 @@ fn first_busy_part(context: &RunContext, member: u64) -> Option<String> {
     })
 }
 
-fn violation(sentence: String) -> Result<(), RunFinding> {
-    Err(RunFinding::violation(Property::P33, sentence))
+fn violation(sentence: String) -> Result<(), Verdict> {
+    Err(Verdict::violation(Property::P33, sentence))
 }

@@ -4,20 +4,20 @@ use crate::run::context::RunContext;
 use crate::run::credentials::key_files::ExpectedKeyLogLines;
 use crate::run::credentials::password::PASSWORD_MARKER;
 use crate::support::captured_log::{CapturedLog, LogLine};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event as HistoryEvent, HistoryEventKind};
+use gatehouse_judge::verdict::Verdict;
 use std::collections::BTreeMap;
 
 /// Checks the captured lines against the events of the run, the tokens that its clients got, and the lines that
 /// its JWT key files require. Returns the first violation.
-pub(in crate::run) fn check(log: &CapturedLog, context: &RunContext) -> Option<RunFinding> {
+pub(in crate::run) fn check(log: &CapturedLog, context: &RunContext) -> Option<Verdict> {
     let (lines, recorder) = (log.lines(), &context.recorder);
     let keys = context.cluster.jwt_keys().expected_log_lines();
     let sentence = first_secret(&lines, &recorder.tokens())
         .or_else(|| recorder.with_events(|events| first_wrong_user(&lines, events)))
         .or_else(|| missing_key_lines(&lines, keys))?;
-    Some(RunFinding::violation(Property::P27, sentence))
+    Some(Verdict::violation(Property::P27, sentence))
 }
 
 fn first_secret(lines: &[LogLine], tokens: &[String]) -> Option<String> {

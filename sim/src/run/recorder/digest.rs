@@ -2,8 +2,9 @@
 
 use crate::support::reference_hashes;
 use gatehouse::state::{AppliedEntry, Caller, State, StateMeta};
-use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
+use gatehouse_judge::subjects::Subjects;
+use gatehouse_judge::verdict::Verdict;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -26,7 +27,7 @@ impl DigestCheck {
         member: u64,
         entry: &AppliedEntry,
         meta: &StateMeta,
-    ) -> Option<RunFinding> {
+    ) -> Option<Verdict> {
         let before = self.previous.insert(member, *meta);
         let is_new = |before: &StateMeta| {
             before.applied_index + 1 == entry.index && entry.index > self.checked_index
@@ -43,7 +44,7 @@ impl DigestCheck {
             .then(|| wrong("digest", entry.index))
     }
 
-    pub(super) fn check_auth_hash(&mut self, state: &State) -> Option<RunFinding> {
+    pub(super) fn check_auth_hash(&mut self, state: &State) -> Option<Verdict> {
         let meta = state.meta();
         if meta.generation <= self.checked_generation {
             return None;
@@ -56,8 +57,8 @@ impl DigestCheck {
     }
 }
 
-fn wrong(what: &str, index: u64) -> RunFinding {
+fn wrong(what: &str, index: u64) -> Verdict {
     let sentence =
         format!("the {what} at index {index} is not the one that the store's format defines");
-    RunFinding::violation(Property::P9, sentence).about(Subjects::at(&[], Some(index)))
+    Verdict::violation(Property::P9, sentence).about(Subjects::at(&[], Some(index)))
 }

@@ -39,14 +39,15 @@ use gatehouse::message_hooks::{
 };
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, StateMeta};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::event_json;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::workload::WorkloadRecord;
 use gatehouse_judge::record::{
-    AnnotationKind, Event, FaultEvent, History, HistoryEventKind, Op, SnapshotInstalledEvent,
+    Annotation, AnnotationKind, Event, FaultEvent, History, HistoryEventKind, Op,
+    SnapshotInstalledEvent,
 };
 use gatehouse_judge::text::Text;
+use gatehouse_judge::verdict::Verdict;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
 use members::MembershipTracker;
@@ -88,9 +89,9 @@ pub(crate) struct RecordedRun {
     /// Whether events were dropped because there were more than [`EVENTS_MAX`].
     pub(crate) overflowed: bool,
     /// The first call whose outcome differed from what the scenario expects.
-    pub(crate) unmet_expectation: Option<RunFinding>,
+    pub(crate) unmet_expectation: Option<Verdict>,
     /// The reported failure that takes precedence so far.
-    pub(crate) finding: RunFinding,
+    pub(crate) finding: Verdict,
     /// Collector of diagnostic data that is not part of the history, such as the injected delays.
     pub(crate) collector: RunDiagnosticsCollector,
     /// States that the members have published.
@@ -230,7 +231,7 @@ impl HistoryRecorder {
 
     /// Records that the outcome of `call` differed from the scenario's expectation.
     pub(crate) fn unmet_expectation(&self, call: u64, sentence: String) {
-        let finding = RunFinding::violation(Property::Scenario, sentence).about(vec![call]);
+        let finding = Verdict::violation(Property::Scenario, sentence).about(vec![call]);
         self.record().unmet_expectation.get_or_insert(finding);
     }
 
@@ -242,8 +243,8 @@ impl HistoryRecorder {
         let sentence = format!("n{member} stopped unexpectedly: {cause}");
         let finding = match stop {
             // The disk suffered nothing but delays and power losses, so its store must be consistent.
-            MemberStopReason::Store => RunFinding::violation(Property::P11, sentence),
-            MemberStopReason::Disk | MemberStopReason::Other => RunFinding::stuck(sentence),
+            MemberStopReason::Store => Verdict::violation(Property::P11, sentence),
+            MemberStopReason::Disk | MemberStopReason::Other => Verdict::stuck(sentence),
         };
         self.report(finding.about_member(member));
     }
@@ -298,7 +299,7 @@ impl HistoryRecorder {
 }
 
 impl RecordedRun {
-    pub(crate) fn report(&mut self, failure: impl Into<Option<RunFinding>>) {
+    pub(crate) fn report(&mut self, failure: impl Into<Option<Verdict>>) {
         if let Some(failure) = failure.into() {
             self.finding = std::mem::take(&mut self.finding).or(failure);
         }
@@ -440,8 +441,9 @@ impl Observer for MemberEventRecorder {
         let (member, parts) = (self.member, parts.join(", "));
         let text =
             format!("n{member}'s memory at index {index} differs from its store in: {parts}");
-        self.recorder
-            .annotate(AnnotationKind::Inconsistency, member, text);
+        let mut annotation = Annotation::new(AnnotationKind::Inconsistency, now_us(), member, text);
+        annotation.index = Some(index);
+        self.recorder.add_annotation(annotation);
     }
 
     fn audit_log_lagged(&self, first_index: u64, index: u64) {
@@ -456,14 +458,14 @@ impl Observer for MemberEventRecorder {
         let member = self.member;
         let sentence = format!("n{member}'s storage check at index {index} failed: {problem}");
         self.recorder
-            .report(RunFinding::violation(Property::P10, sentence).about_member(member));
+            .report(Verdict::violation(Property::P10, sentence).about_member(member));
     }
 
     fn not_durable(&self, subject: &str, problem: &str) {
         let member = self.member;
         let sentence = format!("n{member} treated {subject} as durable, but {problem}");
         self.recorder
-            .report(RunFinding::violation(Property::P11, sentence).about_member(member));
+            .report(Verdict::violation(Property::P11, sentence).about_member(member));
     }
 
     fn messages_sent(&self, count: usize) {

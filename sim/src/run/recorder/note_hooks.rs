@@ -148,6 +148,9 @@ impl HistoryRecorder {
         };
         let mut annotation = Annotation::new(kind, now_us(), member, description.clone());
         (annotation.to, annotation.until_us) = (to, now_us() + micros(delay));
+        if let DelaySubject::Window(_, window) = subject {
+            annotation.window = Some(window.name().to_owned());
+        }
         collector.annotations.push(annotation);
         collector.notes.delays.push(InjectedDelay {
             after_events: events.len(),
@@ -239,7 +242,10 @@ impl HistoryRecorder {
 
     /// Adds an annotation about `member` to the history. It does not count for the trace hash.
     pub(crate) fn annotate(&self, kind: AnnotationKind, member: u64, description: String) {
-        let annotation = Annotation::new(kind, now_us(), member, description);
+        self.add_annotation(Annotation::new(kind, now_us(), member, description));
+    }
+
+    pub(super) fn add_annotation(&self, annotation: Annotation) {
         let mut record = self.record();
         if !record.is_closed {
             record.collector.annotations.push(annotation);

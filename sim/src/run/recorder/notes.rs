@@ -5,9 +5,9 @@
 use super::call_ids::CallIds;
 use gatehouse::state::State;
 use gatehouse_clients::environment::FinishedStep;
-use gatehouse_clients::findings::PlanFailure;
+
 use gatehouse_clients::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
-use gatehouse_judge::finding::Subjects;
+
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
@@ -46,15 +46,13 @@ pub struct RunDiagnostics {
     /// that option is not set.
     pub members: BTreeMap<u64, MemberState>,
     /// The failures of a run on etcd, one for each cause. The run's verdict is that of the first.
-    pub failures: Vec<PlanFailure>,
+    pub failures: Vec<Verdict>,
     /// A failure of a run on etcd that is no finding: one of the simulator, or a check that could not decide.
     pub other_failure: Option<Verdict>,
-    /// The checker's report on a run on etcd.
-    pub(crate) report: Option<gatehouse_judge::live::Report>,
+
     /// If the run failed, the plan's settings of the cluster, network and tokens that differ from the defaults, each as `name=value`.
     pub settings: Vec<String>,
-    /// The subjects of the verdict.
-    pub(crate) subjects: Option<Box<Subjects>>,
+
     /// The faults of the plan that have happened, by their position in it.
     pub(crate) injected_faults: BTreeSet<usize>,
     /// Those of them that hit no traffic, disk operation or process.
@@ -78,8 +76,7 @@ pub struct RunDiagnostics {
     pub cpu_time: Duration,
     /// The stalls of etcd, in the order in which they began.
     pub stalls: Vec<InjectedStall>,
-    /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.
-    pub exercised: Vec<&'static str>,
+
     /// The cases that each rule of the checker has judged and excused.
     pub rules: gatehouse_judge::coverage::RuleCoverage,
 }

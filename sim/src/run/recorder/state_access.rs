@@ -4,8 +4,8 @@ use super::HistoryRecorder;
 use super::activity::FirstBusyPart;
 use super::states::PublishedStates;
 use gatehouse::message_hooks;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::{Event, HistoryEventKind};
+use gatehouse_judge::verdict::Verdict;
 
 impl HistoryRecorder {
     /// Starts keeping the published states and the values of keys.
@@ -58,7 +58,7 @@ impl HistoryRecorder {
     }
 
     /// Records the failure of a check that needs more than the history.
-    pub(crate) fn report(&self, failure: impl Into<Option<RunFinding>>) {
+    pub(crate) fn report(&self, failure: impl Into<Option<Verdict>>) {
         self.record().report(failure);
     }
 

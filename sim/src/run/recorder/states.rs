@@ -5,8 +5,9 @@ use gatehouse::state::{
     AppliedEntry, Caller, KvRecord, KvRevision, MaintenanceRole, PersistedStateRecords, State,
     StoreWrite,
 };
-use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
+use gatehouse_judge::subjects::Subjects;
+use gatehouse_judge::verdict::Verdict;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -23,7 +24,7 @@ pub(crate) struct PublishedStates {
 
 impl PublishedStates {
     /// Keeps `state`, and returns a violation if it is inconsistent.
-    pub(super) fn publish(&mut self, member: u64, state: &State) -> Option<RunFinding> {
+    pub(super) fn publish(&mut self, member: u64, state: &State) -> Option<Verdict> {
         let meta = state.meta();
         self.latest_by_member.insert(member, state.clone());
         if self.is_kept {
@@ -35,7 +36,7 @@ impl PublishedStates {
         self.checked_auth_revision = meta.auth_revision;
         let sentence = format!("at index {}, {}", meta.applied_index, inconsistency(state)?);
         let subjects = Subjects::at(&[], Some(meta.applied_index));
-        Some(RunFinding::violation(Property::P10, sentence).about(subjects))
+        Some(Verdict::violation(Property::P10, sentence).about(subjects))
     }
 
     pub(super) fn apply(&mut self, entry: &AppliedEntry) {

@@ -1,8 +1,9 @@
 //! Checks that raft votes survive a power cut (property P11). A member that loses its vote can vote twice in one term,
 //! but this produces two leaders too rarely for random testing to find, so the vote is checked directly.
 
-use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
+use gatehouse_judge::subjects::Subjects;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words::seconds;
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ impl VoteTracker {
         term: u64,
         candidate: u64,
         at_us: u64,
-    ) -> Option<RunFinding> {
+    ) -> Option<Verdict> {
         let &(voted_in, voted_for) = self.sent.get(&member)?;
         (term < voted_in || term == voted_in && candidate != voted_for).then(|| {
             let sentence = format!(
@@ -34,7 +35,7 @@ impl VoteTracker {
             );
             let mut subjects = Subjects::at(&[member], None);
             subjects.at_us = Some(at_us);
-            RunFinding::violation(Property::P11, sentence).about(subjects)
+            Verdict::violation(Property::P11, sentence).about(subjects)
         })
     }
 }

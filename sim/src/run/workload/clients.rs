@@ -10,9 +10,9 @@ use crate::support::captured_log::CapturedLog;
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::ExtraCheck;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_judge::verdict::Verdict;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
@@ -103,14 +103,12 @@ impl Workload for ClientWorkload {
     }
 }
 
-async fn set_up(context: &Arc<RunContext>) -> Result<(), RunFinding> {
+async fn set_up(context: &Arc<RunContext>) -> Result<(), Verdict> {
     let calls = client::set_up(context.client_environment());
     let ended = context.cluster.clients().spawn(calls).await;
     match ended.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string()))) {
         Ok(()) => Ok(()),
-        Err(SetupFailure::Refused(sentence)) => {
-            Err(RunFinding::undecided(Property::Setup, sentence))
-        }
+        Err(SetupFailure::Refused(sentence)) => Err(Verdict::undecided(Property::Setup, sentence)),
         Err(SetupFailure::Stuck(sentence)) => Err(no_progress::finding(context, sentence)),
     }
 }

@@ -10,9 +10,9 @@ pub(crate) use disturbance::{Disturbance, Disturbances, Reach};
 pub(crate) use periods::Periods;
 
 use crate::facts::timeline::{Timeline, events};
-use crate::finding::RunFinding;
 use crate::property::Property;
 use crate::record::{FaultEvent, HistoryEventKind};
+use crate::verdict::Verdict;
 use tracker::ClusterStabilityTracker;
 
 impl Disturbances {
@@ -27,7 +27,7 @@ impl Disturbances {
 
 /// Returns an `Undecided` finding if an unknown fault suspends the time limits. A history that records no leaders has no
 /// time limits, so it may describe its faults freely.
-pub(crate) fn check_faults_are_known(timeline: &Timeline<'_>) -> Option<RunFinding> {
+pub(crate) fn check_faults_are_known(timeline: &Timeline<'_>) -> Option<Verdict> {
     let text = timeline.faults.values().find_map(|fault| match fault {
         FaultEvent::Unknown(text) => Some(text),
         _ => None,
@@ -38,5 +38,5 @@ pub(crate) fn check_faults_are_known(timeline: &Timeline<'_>) -> Option<RunFindi
     );
     let has_leaders =
         events(timeline.history).any(|(_, what)| matches!(what, HistoryEventKind::Role { .. }));
-    has_leaders.then(|| RunFinding::undecided(Property::History, sentence))
+    has_leaders.then(|| Verdict::undecided(Property::History, sentence))
 }

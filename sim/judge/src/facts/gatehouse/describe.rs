@@ -2,9 +2,9 @@
 
 use super::run::{ClientCall, ClientCallTable};
 use crate::facts::timeline::HistoryEventNumberAndTime;
-use crate::record::{Op, Outcome, words};
+use crate::record::{Op, words};
 
-/// The way in which a member mishandled a call. It determines the short summary at the start of the violation message.
+/// The way in which a member mishandled a call. It determines the headline.
 #[derive(Clone, Copy)]
 pub(crate) enum ViolationKind {
     Allowed,
@@ -15,9 +15,9 @@ pub(crate) enum ViolationKind {
     WrongResponse,
 }
 
-/// Formats the short summary that starts a violation message, such as `n3 rejected alice's valid token`. It contains no
+/// Formats the headline of a violation, such as `n3 rejected alice's valid token`. It contains no
 /// log indices or call numbers.
-fn headline(
+pub(crate) fn headline(
     run: &ClientCallTable<'_>,
     call: &ClientCall<'_>,
     violation_kind: ViolationKind,
@@ -48,16 +48,6 @@ fn headline(
     }
 }
 
-/// Formats the start of a violation message. The text consists of a short summary of the violation, a colon, and a
-/// description of the call `affected`.
-pub(crate) fn headline_with_call(
-    run: &ClientCallTable<'_>,
-    affected: &ClientCall<'_>,
-    kind: ViolationKind,
-) -> String {
-    format!("{}: {}", headline(run, affected, kind), call(affected))
-}
-
 /// Formats a call: `call 41 (mallory put /app/x on n2 at 6.120 s)`.
 pub(crate) fn call(call: &ClientCall<'_>) -> String {
     call.to_string()
@@ -65,14 +55,12 @@ pub(crate) fn call(call: &ClientCall<'_>) -> String {
 
 /// Formats a call with its outcome: `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
 pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
-    let end = match ended.returned() {
-        Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
-        Some((at, Outcome::Refused { .. })) => format!(", refused at {}", time(at)),
-        Some((at, Outcome::Unknown { .. })) => format!(", outcome unknown at {}", time(at)),
-        None => ", never answered".to_owned(),
-    };
-    let text = call(ended);
-    format!("{}{end})", text.trim_end_matches(')'))
+    format!(
+        "call {} ({}{})",
+        ended.number,
+        ended.request(),
+        ended.ending()
+    )
 }
 
 /// Formats the time of an event: `6.120 s`.

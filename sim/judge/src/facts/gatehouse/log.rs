@@ -6,13 +6,13 @@
 use super::describe;
 use super::run::{ClientCall, ClientCallTable};
 use crate::facts::timeline::{HistoryEventNumberAndTime, events};
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{
     EntryAppliedEvent, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op, QUOTA_ALARM_KIND,
     SnapshotInstalledEvent, words,
 };
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
 

@@ -42,6 +42,12 @@ pub(crate) struct ClientCall<'h> {
     pub(crate) proposed: bool,
 }
 
+impl std::fmt::Display for ClientCall<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        std::fmt::Display::fmt(&**self, f)
+    }
+}
+
 impl<'h> Deref for ClientCall<'h> {
     type Target = Call<'h>;
 

@@ -233,8 +233,8 @@ impl AuthCheck {
         let (model, history) = (&self.model, &self.recording.history);
         let (property, headline) = race.kind.words();
         let culprit = describe_call(model, history, &history.calls[race.culprit]);
-        let sentence = format!("{headline}: {culprit}");
-        let mut verdict = violation_of_calls(model, history, property, sentence, &race.calls);
+        let mut verdict = violation_of_calls(model, history, property, culprit, &race.calls)
+            .with_headline(headline.to_owned());
         if race.calls.len() == 1 {
             let advice = "the history must include the calls that set up permissions, passwords, tokens and values (--merge joins several files); names and values must match exactly, so 3 is not \"3\", and a prefix has no `*`";
             verdict.explanation.push(advice.to_owned());

@@ -107,10 +107,9 @@ fn violation<M: Model>(
         .ids
         .iter()
         .map(|id| history.calls[*id].sent_position);
-    Verdict {
-        explanation: list_counterexample(model, history, counterexample, blocked),
-        ..Verdict::violation(property, sentence, calls.collect())
-    }
+    Verdict::violation(property, sentence)
+        .about(Vec::from_iter(calls))
+        .with_explanation(list_counterexample(model, history, counterexample, blocked))
 }
 
 /// Describes a call that cannot be put anywhere in the linearization. `states_seen` lists the states that the object

@@ -3,7 +3,7 @@
 use super::history::{CallOutcome, History};
 use super::model::Model;
 use super::partition::HistoryPartition;
-use crate::verdict::{Verdict, VerdictKind};
+use crate::verdict::Verdict;
 
 /// Value of `Verdict::property` if a history is undecided because it has no response to check.
 pub(crate) const NO_RESPONSES: &str = "history";
@@ -62,11 +62,5 @@ pub(super) fn over_budget<M: Model>(
 }
 
 pub(crate) fn undecided(cause: &str, sentence: String, explanation: Vec<String>) -> Verdict {
-    Verdict {
-        kind: VerdictKind::Undecided,
-        property: Some(cause.to_owned()),
-        sentence,
-        calls: Vec::new(),
-        explanation,
-    }
+    Verdict::undecided(cause, sentence).with_explanation(explanation)
 }

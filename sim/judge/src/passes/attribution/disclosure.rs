@@ -11,7 +11,7 @@ use crate::report::findings::PropertyViolation;
 pub(crate) fn annotate(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
-    violation: PropertyViolation,
+    mut violation: PropertyViolation,
 ) -> PropertyViolation {
     let Some(reply) = call.reply() else {
         return violation;
@@ -38,14 +38,9 @@ pub(crate) fn annotate(
         }
         user => user,
     };
-    let sentence = format!(
-        "{}; it returned a value written at revision {newest}, after {subject} had lost access at index {}",
-        violation.sentence, revocation.index
-    );
-    PropertyViolation {
-        sentence,
-        ..violation
-    }
+    violation.verdict.add_remark(&format!("it returned a value written at revision {newest}, after {subject} had lost access at index {}",
+        revocation.index));
+    violation
 }
 
 /// Returns the highest modification revision in a response, or 0 if it has no values.

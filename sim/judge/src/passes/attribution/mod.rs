@@ -13,12 +13,12 @@ pub(crate) mod responses;
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, describe};
-use crate::finding::Subjects;
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::operations::touches_keys;
 use crate::record::{Op, Outcome};
 use crate::report::findings::PropertyViolation;
+use crate::subjects::Subjects;
 use reasons::ViolationReason;
 
 /// The expected and the actual decision on one call. A decision either accepts the call or rejects it with an error.
@@ -89,10 +89,7 @@ pub(crate) fn wrong_decision(
         (Err(_), Err(_)) => ViolationKind::WrongResponse,
     };
     let was = describe_decision(reported);
-    let sentence = format!(
-        "{} was {was} {location} {index}, but {reason}",
-        describe::headline_with_call(pass.evidence.run, call, kind)
-    );
+    let sentence = format!("{call} was {was} {location} {index}, but {reason}");
     let mut subjects = Subjects::from(vec![call.number]);
     let position = |call| Some(pass.evidence.log.deciding_entry(call)?.applied.index);
     match (property, &calls[..]) {
@@ -105,12 +102,13 @@ pub(crate) fn wrong_decision(
         }
         _ => {}
     }
-    PropertyViolation {
-        event: detected_at.event,
+    PropertyViolation::new(
+        detected_at.event,
         property,
         sentence,
-        subjects: subjects.with_calls(calls),
-    }
+        subjects.with_calls(calls),
+    )
+    .with_headline(describe::headline(pass.evidence.run, call, kind))
 }
 
 /// Returns the calls whose identity `call` may have borrowed: those of other users who may make it, which were in flight
@@ -169,16 +167,12 @@ pub(crate) fn outdated_read(
     };
     let was = if allowed { "answered" } else { "refused" };
     let sentence = format!(
-        "{} was {was} from the state at index {}, but {reason}",
-        describe::headline_with_call(pass.evidence.run, call, ViolationKind::OutdatedState),
+        "{call} was {was} from the state at index {}, but {reason}",
         late.index
     );
-    Some(PropertyViolation {
-        event: end.event,
-        property,
-        sentence,
-        subjects: Subjects::default().with_calls(std::iter::once(call.number).chain(calls)),
-    })
+    let subjects = Subjects::from(vec![call.number]).with_calls(calls);
+    let headline = describe::headline(pass.evidence.run, call, ViolationKind::OutdatedState);
+    Some(PropertyViolation::new(end.event, property, sentence, subjects).with_headline(headline))
 }
 
 /// Classifies a call that was allowed although the caller lacked permission. Returns the id of the violated property,
@@ -281,7 +275,7 @@ fn other_wrong_decision(
         reported,
         ..
     } = decision;
-    let should = format!("it should have been {}", describe_decision(expected));
+    let mut should = format!("it should have been {}", describe_decision(expected));
     if let Op::RevokeRole { user, role } = call.op
         && reported == Ok(())
         && let Some(loss) = name_reuse::lost_role(pass, user, role, index)
@@ -310,7 +304,16 @@ fn other_wrong_decision(
     } else {
         Property::P1
     };
-    (property, (should, Vec::new()))
+    let outdating = reasons::outdating_change(pass, call, index)
+        .filter(|_| expected == Err(Refusal::OldRevision));
+    if let Some(change) = outdating {
+        let by = describe::call_with_outcome(pass.evidence.run.call(change.call));
+        should += &format!(", because {by} made its JWT old at index {}", change.index);
+    }
+    (
+        property,
+        (should, Vec::from_iter(outdating.map(|it| it.call))),
+    )
 }
 
 /// Whether the member that handled `call` had applied log index `index` before the call was sent.

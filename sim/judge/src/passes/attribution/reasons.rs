@@ -98,6 +98,19 @@ fn invalid_jwt(pass: &RaftLogReplayState<'_>, login: u64, index: u64) -> Violati
     }
 }
 
+/// Returns the first auth change up to `index` that raised the auth revision above the one in the call's JWT.
+pub(crate) fn outdating_change(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    index: u64,
+) -> Option<AuthChange> {
+    let claim = pass.evidence.run.signed.get(&call.token?)?.revision;
+    pass.changes.iter().copied().find(|change| {
+        let entry = pass.evidence.log.entry(change.index);
+        change.index <= index && entry.is_some_and(|it| it.applied.auth_revision > claim)
+    })
+}
+
 /// Describes how a token expired or was evicted. `login` is the call number of the login that issued the token. Returns
 /// `None` if the token neither expired nor was evicted.
 ///

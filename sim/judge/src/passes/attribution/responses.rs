@@ -4,12 +4,12 @@ use super::name_reuse;
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, describe};
-use crate::finding::Subjects;
 use crate::model::Refusal;
 use crate::model::reply_comparison::replies_match;
 use crate::property::Property;
 use crate::record::{Op, Outcome, Reply, words};
 use crate::report::findings::PropertyViolation;
+use crate::subjects::Subjects;
 use std::collections::BTreeSet;
 
 /// Returns a violation if the call's response differs from `expected`. An unknown outcome matches anything.
@@ -72,16 +72,10 @@ pub(crate) fn compare(
         }
         (Outcome::Unknown { .. }, _) => return None,
     };
-    let sentence = format!(
-        "{} {problem}",
-        describe::headline_with_call(pass.evidence.run, call, ViolationKind::WrongResponse)
-    );
-    Some(PropertyViolation {
-        event: end.event,
-        property,
-        sentence,
-        subjects,
-    })
+    let headline = describe::headline(pass.evidence.run, call, ViolationKind::WrongResponse);
+    let violation =
+        PropertyViolation::new(end.event, property, format!("{call} {problem}"), subjects);
+    Some(violation.with_headline(headline))
 }
 
 /// Whether the UserGet response `actual` lists a role that the user should no longer have, because either the user or

@@ -6,12 +6,13 @@ mod order;
 mod tests;
 
 use crate::facts::calls::call_facts::CallFacts;
+use crate::property::Property;
 use crate::record::{History, RuleSet};
-use crate::report::cause_findings::disagreement;
-use crate::report::cause_report::Report;
+use crate::report::diagnosis::Diagnosis;
 use crate::rules::{access, leases, locks, watches};
+use crate::verdict::VerdictKind;
 
-pub(crate) fn check(history: &History, rules: RuleSet) -> Report {
+pub(crate) fn check(history: &History, rules: RuleSet) -> Diagnosis {
     super::report_causes(history, rules, |timeline, findings| {
         let indexed = &CallFacts::of(timeline, None, rules);
         if let Some((call, reason)) = leases::calls_keys::find_uncheckable(indexed) {
@@ -24,7 +25,8 @@ pub(crate) fn check(history: &History, rules: RuleSet) -> Report {
         locks::calls_holders::check(indexed, findings);
         leases::calls_keys::check_disclosure(indexed, findings);
         // The linearization search models a single store, so it is skipped if the members held different states.
-        if disagreement(history).is_none() {
+        let ending = history.recorded_finding();
+        if (ending.kind, ending.property()) != (VerdictKind::Violation, Some(Property::P9)) {
             order::check(indexed, &decisions, findings);
         }
     })

@@ -71,7 +71,7 @@ pub(super) fn check(
             let cause = cause.unwrap_or_else(|| cause_of(&verdict));
             match contradiction_headline(indexed, &verdict.calls) {
                 Some(headline) if cause == causes::NO_ORDER => {
-                    findings.add_with_headline(cause, &headline, verdict, None)
+                    findings.add_with_headline(cause, headline, verdict)
                 }
                 _ => findings.add(cause, verdict),
             }

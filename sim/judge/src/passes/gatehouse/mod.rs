@@ -25,17 +25,16 @@ use crate::facts::disturbances::check_faults_are_known;
 use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::gatehouse::{ClientCallTable, GatehouseFacts};
 use crate::facts::timeline::Timeline;
-use crate::finding::RunFinding;
 use crate::passes::replay::view_reads::ReadResponseChecker;
 use crate::passes::replay::{self, serializable_reads};
 use crate::property::Property;
 use crate::record::{History, validation};
 use crate::report::coverage::RuleCoverage;
+use crate::report::diagnosis::{Diagnosis, RevokedAccessStats};
 use crate::report::findings::CheckFindings;
 use crate::rules::access::cluster_errors::ClusterErrorChecker;
 use crate::rules::access::continued_streams::ContinuedStreamChecker;
 use crate::rules::access::running_backups::RunningBackupChecker;
-use crate::rules::access::staleness::RevokedAccessStats;
 use crate::rules::audit::denials::MissingPermissions;
 use crate::rules::errors::rejections::RejectedCallChecker;
 use crate::rules::locks::observers::ElectionObserveRpcChecker;
@@ -45,15 +44,15 @@ use crate::rules::members::{decision_records, probes, snapshots, stalls};
 use crate::rules::watches::delivery::WatchChecker;
 use crate::rules::{access, audit, errors, keys, leases, locks, members, tokens, v2, workloads};
 use crate::search;
-use crate::verdict::VerdictKind;
+use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
 
 /// The results of the rules that have run so far.
 #[derive(Default)]
 pub(crate) struct GatehousePass {
-    pub(crate) finding: RunFinding,
-    pub(crate) staleness: RevokedAccessStats,
-    pub(crate) coverage: RuleCoverage,
+    finding: Verdict,
+    staleness: RevokedAccessStats,
+    coverage: RuleCoverage,
 }
 
 /// A history, or a part of one that is checked on its own.
@@ -75,18 +74,18 @@ impl Part<'_> {
 
 impl GatehousePass {
     /// Checks `history`. If `searches`, the [search] for an order of the calls cross-checks the verdict.
-    pub(crate) fn run(history: &History, searches: bool) -> GatehousePass {
+    pub(crate) fn run(history: &History, searches: bool) -> Diagnosis {
         let (mut it, whole) = (GatehousePass::default(), Part::of(history));
         if !workloads::has_all_calls(&whole.timeline) {
             it.check_with_recovery(&whole, searches);
         } else if let Err(defect) = validation::validate_history(history) {
-            it.finding = RunFinding::undecided(Property::History, defect);
+            it.finding = Verdict::undecided(Property::History, defect);
         }
         let is_checkable = it.finding.is_ok() && !search::is_client_only(history);
         it.add(|coverage| workloads::check(history, coverage));
         it.finding = it.finding.or(history.recorded_finding());
         // A missing answer can be the consequence of any other failure.
-        if is_checkable && it.finding.verdict.kind != VerdictKind::Stuck {
+        if is_checkable && it.finding.kind != VerdictKind::Stuck {
             let Part {
                 timeline,
                 deadlines,
@@ -95,12 +94,17 @@ impl GatehousePass {
                 errors::answers::check(timeline, deadlines, coverage).unwrap_or_default()
             });
         }
-        it
+        Diagnosis {
+            verdict: it.finding,
+            staleness: it.staleness,
+            coverage: it.coverage,
+            ..Diagnosis::default()
+        }
     }
 
     /// Adds the result of a further check. The check is skipped after a violation.
-    fn add(&mut self, check: impl FnOnce(&mut RuleCoverage) -> RunFinding) {
-        if self.finding.verdict.kind != VerdictKind::Violation {
+    fn add(&mut self, check: impl FnOnce(&mut RuleCoverage) -> Verdict) {
+        if self.finding.kind != VerdictKind::Violation {
             self.finding = std::mem::take(&mut self.finding).or(check(&mut self.coverage));
         }
     }
@@ -147,7 +151,7 @@ fn check_v3(
     part: &Part<'_>,
     searches: bool,
     coverage: &mut RuleCoverage,
-) -> (RunFinding, RevokedAccessStats) {
+) -> (Verdict, RevokedAccessStats) {
     let history = part.timeline.history;
     let verdict = match validation::ensure_checkable(history) {
         Err(malformed) => malformed,
@@ -155,16 +159,16 @@ fn check_v3(
         Ok(()) => {
             let (mut finding, staleness) = check_log(part, coverage);
             if searches {
-                finding.verdict = search::cross_check(history, finding.verdict);
+                finding = search::cross_check(history, finding);
             }
             return (finding, staleness);
         }
     };
-    (verdict.into(), RevokedAccessStats::default())
+    (verdict, RevokedAccessStats::default())
 }
 
 /// Checks the calls of a well-formed part against the events that the members recorded, such as applied log entries.
-fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (RunFinding, RevokedAccessStats) {
+fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (Verdict, RevokedAccessStats) {
     let (timeline, history) = (&part.timeline, part.timeline.history);
     let run = &ClientCallTable::read(timeline);
     let mut findings = CheckFindings::default();
@@ -222,9 +226,9 @@ fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (RunFinding, Revok
     members::response_headers::check(&evidence, &mut findings);
     coverage.merge(&findings.coverage);
     let mut finding = findings.into_finding(&history.events);
-    if let (VerdictKind::Violation, Some(subjects)) = (finding.verdict.kind, &mut finding.subjects)
-    {
-        finding.verdict.explanation = state_summary::around(&evidence, &subjects.calls);
+    if finding.kind == VerdictKind::Violation {
+        let subjects = &mut finding.subjects;
+        finding.explanation = state_summary::around(&evidence, &subjects.calls);
         let users = subjects
             .calls
             .iter()

@@ -5,12 +5,12 @@ use super::quota_alarms;
 use super::step::{ModelDivergence, ReplayResult};
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{AgreedLogEntry, INTERNAL_KINDS};
-use crate::finding::Subjects;
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::{FORCE_NEW_CLUSTER_KIND, Op, QUOTA_ALARM_KIND};
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::lifetimes;
+use crate::subjects::Subjects;
 
 /// Replays an internal log entry, which is an entry that no client proposed, such as a token expiry. The function
 /// applies the entry to the reference model, and checks the result that the members recorded for it.

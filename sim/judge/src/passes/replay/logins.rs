@@ -10,7 +10,7 @@ use crate::facts::gatehouse::{AgreedLogEntry, CallLogIndexBounds, ClientCall, de
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::Outcome;
-use crate::report::findings::CheckFindings;
+use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// A violation that the checker found in a login call. The first value is the id of the violated property, such as
 /// `P5`. The second value describes the violation.
@@ -74,16 +74,13 @@ pub(super) fn apply_login(
             ("ok", _) => ViolationKind::Allowed,
             _ => ViolationKind::Refused,
         };
-        let sentence = format!(
-            "{} {problem}, at index {index}",
-            describe::headline_with_call(pass.evidence.run, call, kind)
-        );
-        findings.violation(
+        let violation = PropertyViolation::new(
             entry.first_applied.event,
             property,
-            &sentence,
+            format!("{call} {problem}, at index {index}"),
             vec![call.number],
         );
+        findings.record(violation.with_headline(describe::headline(pass.evidence.run, call, kind)));
         return Err(ModelDivergence);
     }
     compare_answer(pass, findings, entry, call);

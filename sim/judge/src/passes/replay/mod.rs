@@ -16,13 +16,13 @@ pub(super) mod view_reads;
 use super::attribution::{self, ExpectedAndActualDecision, responses};
 use crate::facts::gatehouse::pass::{AuthChange, RaftLogReplayState, TokenUse};
 use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, describe};
-use crate::finding::Subjects;
 use crate::model::{Caller, Refusal};
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op, Reply};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::ignored_tokens::may_ignore_token;
+use crate::subjects::Subjects;
 use std::ops::RangeInclusive;
 use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 

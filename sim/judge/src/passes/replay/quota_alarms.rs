@@ -3,12 +3,12 @@
 
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{AgreedLogEntry, ClientCall};
-use crate::finding::Subjects;
 use crate::model::{Refusal, adds_data};
 use crate::property::Property;
 use crate::record::Outcome;
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 
 /// No member gives up a call earlier, even if its clock runs fast.
 const REQUEST_TIMEOUT_MIN_US: u64 = 4_000_000;

@@ -3,11 +3,11 @@
 use super::step::{ModelDivergence, ReplayResult};
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{AgreedLogEntry, describe};
-use crate::finding::Subjects;
 use crate::passes::attribution::name_reuse;
 use crate::property::Property;
 use crate::record::Op;
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 
 /// Compares the state that the members reported after applying `entry` with the state of the reference model. Three
 /// values must be equal: the auth revision, the key-value revision, and whether auth is enabled.

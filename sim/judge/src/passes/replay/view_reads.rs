@@ -120,12 +120,8 @@ impl ReadResponseChecker {
                 "{} was served from index {index}, which is too old: {reason}",
                 describe::call(call)
             );
-            let violation = PropertyViolation {
-                event: end.event,
-                property: Property::P4,
-                sentence,
-                subjects: vec![*number].into(),
-            };
+            let violation =
+                PropertyViolation::new(end.event, Property::P4, sentence, vec![*number]);
             if index < floor && self.served.binary_search(&(index, *number)).is_ok() {
                 self.mismatches.insert(*number, violation);
             } else {

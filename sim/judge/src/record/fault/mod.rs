@@ -187,6 +187,11 @@ impl<'t> FaultEvent<'t> {
         }
     }
 
+    /// Returns the members that the fault affects.
+    pub fn members(self) -> Vec<u64> {
+        super::words::numbers_after("n", &self.to_string()).collect()
+    }
+
     /// Returns the member that is restarted with `--force-new-cluster`.
     pub fn survivor(self) -> Option<u64> {
         match self {

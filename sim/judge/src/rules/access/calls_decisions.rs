@@ -11,6 +11,7 @@ use crate::facts::requirements::{self, CallAuthorisationCategory, RequiredPermis
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{AuthAccounts, KeyRange, Refusal, why_unexplained};
+use crate::property::Property;
 use crate::record::calls::Call;
 use crate::record::operations::key_accesses;
 use crate::record::{Op, Outcome, words};
@@ -379,7 +380,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return true;
         }
         let cause = self.cause_of(denial, &needed);
-        let (cause, objection, related) = match denial {
+        let (mut cause, objection, related): (DetailedCause, _, _) = match denial {
             DenialReason::Lacks(index) => (
                 cause.into(),
                 self.describe_lack(&needed[index], state),
@@ -393,6 +394,17 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             ),
         };
         let objection = objection + &self.remarks_on_allowed_call();
+        let was_granted = |index: usize| {
+            let mut states = self.states(HistoryEventInterval {
+                from: 0,
+                ..interval
+            });
+            states.any(|it| needed[index].is_met(self.user(), it))
+        };
+        let is_revocation = matches!(denial, DenialReason::Lacks(index) if was_granted(index));
+        if cause.cause.property == Property::P2 && !is_revocation {
+            cause.expected = Some("a call needs the permission for its keys");
+        }
         findings.add_call(cause, self.call, &objection, related.as_slice());
         true
     }

@@ -8,11 +8,11 @@ use super::stream_access::StreamAccess;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::facts::timeline::events;
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{CallStage, HistoryEventKind};
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::provider_expiry;
+use crate::subjects::Subjects;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

@@ -6,15 +6,16 @@
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::timeline::{Timeline, events};
-use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::calls::Call;
 use crate::record::{HistoryEventKind, Op, Outcome};
 use crate::report::coverage::{Rule, RuleCoverage};
+use crate::subjects::Subjects;
+use crate::verdict::Verdict;
 use std::collections::BTreeMap;
 
 /// Returns the first violation.
-pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Option<Verdict> {
     let history = timeline.history;
     let limits = history.header.limits?;
     let bound_ms = limits.max_staleness_ms.or(limits.key_staleness_ms)?;
@@ -46,11 +47,11 @@ pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Opt
         let stale_us = call.sent_us.checked_sub(*committed_us).filter(|it| *it > bound_us)?;
         let sentence = format!(
             "{call} was decided at index {index}, but index {missed} had been committed {} ms before the call; \
-             the limit is {bound_ms} ms [P37]",
+             the limit is {bound_ms} ms",
             stale_us / 1_000
         );
         let subjects = Subjects::at(&[call.member], Some(*missed)).with_calls([call.number]);
-        Some(RunFinding::violation(Property::P37, sentence).about(subjects))
+        Some(Verdict::violation(Property::P37, sentence).citing_property().about(subjects))
     })
 }
 

@@ -4,13 +4,13 @@
 use super::stream_access::StreamAccess;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
-use crate::finding::Subjects;
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::{Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::{key_rotation, provider_expiry};
+use crate::subjects::Subjects;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

@@ -5,6 +5,7 @@
 
 use crate::facts::gatehouse::{GatehouseFacts, describe, log_position};
 use crate::property::Property;
+use crate::report::diagnosis::RevokedAccessStats;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
@@ -13,25 +14,6 @@ use crate::report::findings::{CheckFindings, PropertyViolation};
 /// In measurements, recovery from faults took at most 3 s, mostly to detect dead connections (see
 /// `sim/src/run/probes/liveness.rs`). The limit also leaves time for a leader election and a few heartbeats.
 const AFTER_HEALING_MAX_US: u64 = 10_000_000;
-
-/// Measures for how long clients could still read after their access had been revoked. This can happen when a lagging
-/// member serves a serializable read.
-///
-/// A revocation is any change that removes a permission or invalidates a token. Examples are a password change, the
-/// deletion of a user and the expiry of a token.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RevokedAccessStats {
-    /// Longest time for which revoked access stayed usable, in milliseconds. The time starts when the revocation is
-    /// acknowledged. It ends when a client sends a read that still succeeds with the revoked access.
-    pub max_ms: u64,
-    /// Longest period for which revoked access stayed usable, measured in log entries.
-    ///
-    /// The period starts at the log index of the revocation. It ends at the highest index that any member had applied
-    /// when a client sent a read that still succeeded with the revoked access.
-    pub max_entries: u64,
-    /// Number of serializable reads that succeeded although the caller's access had already been revoked.
-    pub calls: u64,
-}
 
 /// A serializable read that succeeded although the caller's access had already been revoked when the read was sent. The
 /// revocation either removed a permission or invalidated the caller's token.
@@ -84,12 +66,8 @@ pub(crate) fn measure(
                 lasted_us / 1000,
                 AFTER_HEALING_MAX_US / 1000
             );
-            let violation = PropertyViolation {
-                event: end.event,
-                property: Property::P17,
-                sentence,
-                subjects: vec![call.number].into(),
-            };
+            let violation =
+                PropertyViolation::new(end.event, Property::P17, sentence, vec![call.number]);
             findings.record(violation);
         }
     }

@@ -10,11 +10,11 @@
 use super::targets::user_and_role;
 use crate::facts::gatehouse::{AgreedLogEntry, GatehouseFacts};
 use crate::facts::timeline::{Timeline, events};
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::HistoryEventKind;
 use crate::report::findings::CheckFindings;
 use crate::rules::audit::records::WRITE_DELAY_US;
+use crate::subjects::Subjects;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

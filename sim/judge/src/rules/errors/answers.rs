@@ -4,7 +4,6 @@
 use crate::facts::clocks::drift_bounds;
 use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::timeline::{Timeline, events};
-use crate::finding::RunFinding;
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::{
     AUTH_WAS_ENABLED, NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES, UNHEALTHY,
@@ -14,6 +13,7 @@ use crate::record::calls::{Call, notes};
 use crate::record::operations::{is_about_members, is_membership_change};
 use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
 use crate::report::coverage::{Rule, RuleCoverage};
+use crate::verdict::Verdict;
 use std::collections::BTreeMap;
 
 /// A member gives up a call after this time plus two election timeouts.
@@ -30,7 +30,7 @@ pub(crate) fn check(
     timeline: &Timeline<'_>,
     deadlines: &Deadlines,
     coverage: &mut RuleCoverage,
-) -> Option<RunFinding> {
+) -> Option<Verdict> {
     let history = timeline.history;
     let (tokens, limits) = (history.header.tokens, history.header.limits?);
     let request_timeout_us = u128::from(request_timeout_ms(limits)) * 1_000;
@@ -66,13 +66,14 @@ pub(crate) fn check(
                 if limits.may_lack_leader {
                     let advice = "the plan's election_ms or heartbeat_ms is too short for its network and disks";
                     let sentence = format!("{call} {problem} after {ms} ms; {advice}");
-                    return Some(RunFinding::undecided(Property::P22, sentence));
+                    return Some(Verdict::undecided(Property::P22, sentence));
                 }
-                let sentence = format!(
-                    "{call} {problem} after {ms} ms, although no fault could cause that [P22]"
-                );
+                let sentence =
+                    format!("{call} {problem} after {ms} ms, although no fault could cause that");
                 return Some(
-                    RunFinding::violation(Property::P22, sentence).about(vec![call.number]),
+                    Verdict::violation(Property::P22, sentence)
+                        .citing_property()
+                        .about(vec![call.number]),
                 );
             }
         };

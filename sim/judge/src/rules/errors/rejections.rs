@@ -6,15 +6,15 @@
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
-use crate::finding::Subjects;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op, Outcome};
 use crate::report::coverage::Rule;
-use crate::report::findings::CheckFindings;
+use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::tokens::ignored_tokens::may_ignore_token;
 use crate::rules::tokens::{jwt_expiry, key_rotation};
+use crate::subjects::Subjects;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -278,7 +278,7 @@ fn report(
         Refusal::InvalidToken if call.token.is_some() => ViolationKind::RejectedToken,
         _ => ViolationKind::Refused,
     };
-    let text = describe::headline_with_call(pass.evidence.run, call, kind);
+    let text = describe::call(call);
     let mut subjects = Subjects::from(vec![call.number]);
     let (property, sentence) = match (call.op, refusal) {
         (Op::Login { user, password }, Refusal::AuthFailed)
@@ -327,5 +327,6 @@ fn report(
             )
         }
     };
-    findings.violation(end.event, property, &sentence, subjects);
+    let violation = PropertyViolation::new(end.event, property, sentence, subjects);
+    findings.record(violation.with_headline(describe::headline(pass.evidence.run, call, kind)));
 }

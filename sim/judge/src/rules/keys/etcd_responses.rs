@@ -12,6 +12,7 @@ use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use crate::report::tolerances::ToleratedServerBehaviour;
 use crate::rules::members::response_headers::has_inner_revisions;
+use crate::subjects::Subjects;
 use std::ops::RangeInclusive;
 
 /// Checks logins, the headers of all responses, and that the log has the entries of the calls and no others.
@@ -50,7 +51,11 @@ pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &m
         let op = entry.op.map(words::describe_op).unwrap_or_default();
         let sentence =
             format!("the entry at index {index} ({op}) belongs to no call, or repeats one");
-        findings.add_sentence(causes::UNREQUESTED_WRITE, &sentence);
+        findings.add_sentence(
+            causes::UNREQUESTED_WRITE,
+            sentence,
+            Subjects::at(&[], Some(index as u64)),
+        );
     }
 }
 

@@ -6,11 +6,11 @@
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{Op, RecordedCompactionRetention, SimpleTokenSettings};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::subjects::Subjects;
 
 /// Longest interval between two automatic compactions, in microseconds, if the retention is configured as a duration.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;
@@ -55,15 +55,15 @@ fn is_auto_compaction(entry: &AgreedLogEntry<'_>) -> bool {
 }
 
 fn too_early(entry: &AgreedLogEntry<'_>, why: &str) -> PropertyViolation {
-    PropertyViolation {
-        event: entry.first_applied.event,
-        property: Property::P17,
-        sentence: format!(
+    PropertyViolation::new(
+        entry.first_applied.event,
+        Property::P17,
+        format!(
             "the cluster automatically compacted to revision {} at index {}, although {why}",
             entry.applied.compacted, entry.applied.index
         ),
-        subjects: Subjects::at(&[], Some(entry.applied.index)),
-    }
+        Subjects::at(&[], Some(entry.applied.index)),
+    )
 }
 
 /// Records when each key-value revision was written during a simulation run, and when each compaction happened.
@@ -218,12 +218,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 describe::time(entry.first_applied),
                 length_us / 1000
             );
-            Some(PropertyViolation {
-                event: detected_at.event,
-                property: Property::P17,
-                sentence,
-                subjects: Subjects::default().with_calls(entry.call),
-            })
+            Some(PropertyViolation::new(detected_at.event, Property::P17, sentence, Subjects::default().with_calls(entry.call)))
         })
     }
 }

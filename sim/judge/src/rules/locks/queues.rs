@@ -14,7 +14,7 @@ use crate::model::{Keyspace, Refusal};
 use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, place_key};
 use crate::report::coverage::Rule;
-use crate::report::findings::CheckFindings;
+use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -136,11 +136,17 @@ impl LockQueueChecker {
                 }
                 false => format!("answered with success, but {why}"),
             };
-            let sentence = format!(
-                "{} was {answered}",
-                describe::headline_with_call(pass.evidence.run, call, ViolationKind::WrongResponse)
+            let violation = PropertyViolation::new(
+                end.event,
+                Property::P19,
+                format!("{call} was {answered}"),
+                vec![*number],
             );
-            findings.violation(end.event, Property::P19, &sentence, vec![*number]);
+            findings.record(violation.with_headline(describe::headline(
+                pass.evidence.run,
+                call,
+                ViolationKind::WrongResponse,
+            )));
         }
         for number in self
             .expired
@@ -214,13 +220,17 @@ fn check_agrees_with_log(
         }
         _ => return,
     };
-    let call_text = describe::headline_with_call(evidence.run, call, ViolationKind::WrongResponse);
-    findings.violation(
+    let violation = PropertyViolation::new(
         end.event,
         Property::P19,
-        &format!("{call_text} {problem}"),
+        format!("{call} {problem}"),
         vec![call.number],
     );
+    findings.record(violation.with_headline(describe::headline(
+        evidence.run,
+        call,
+        ViolationKind::WrongResponse,
+    )));
 }
 
 /// Returns the lock name or election name of a Lock or Campaign call, together with the call's lease id. Returns `None`

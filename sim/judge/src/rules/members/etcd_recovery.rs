@@ -8,6 +8,7 @@ use crate::facts::timeline::Timeline;
 use crate::record::{Event, History, HistoryEventKind};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 use std::collections::BTreeSet;
 
 pub(crate) struct ForcedCluster<'h> {
@@ -97,7 +98,9 @@ impl<'h> ForcedCluster<'h> {
                 "the new cluster lacks the entry at index {}, which n{survivor} had applied before it stored {later}",
                 self.shared + 1
             );
-            findings.add_sentence(causes::LOST_WRITE, &sentence);
+            let subjects =
+                Subjects::at(&[survivor], Some(self.shared + 1)).with_related([later.number]);
+            findings.add_sentence(causes::LOST_WRITE, sentence, subjects);
         }
     }
 }

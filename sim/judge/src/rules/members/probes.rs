@@ -2,10 +2,10 @@
 //! applied index must have equal hashes (P9).
 
 use crate::facts::gatehouse::AgreedLog;
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{AnnotationKind, Event, History, HistoryEventKind};
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 use std::collections::BTreeMap;
 
 /// Hashes of one member's state at one applied index.

@@ -8,13 +8,14 @@
 //! of the former cluster may be valid in the new cluster.
 
 use crate::facts::timeline::Timeline;
-use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::words::{describe_op, seconds};
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, IssuedJwt, Outcome,
 };
 use crate::rules::v2;
+use crate::subjects::Subjects;
+use crate::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history in which the cluster was stopped and one member was then restarted with `--force-new-cluster`. The struct
@@ -73,16 +74,16 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// Returns a violation of P25 (forced recovery) if the new cluster lost an entry that the restarted member had applied,
     /// accepted an earlier token or reused an auth revision, or if former members served without a quorum. Returns
     /// `Undecided` if the new cluster cannot be checked.
-    pub(crate) fn recovered_history(&self) -> Result<History, RunFinding> {
+    pub(crate) fn recovered_history(&self) -> Result<History, Verdict> {
         if self.has_v2_calls {
-            return Err(RunFinding::undecided(
+            return Err(Verdict::undecided(
                 Property::History,
                 "cannot check v2 calls in a history that uses `--force-new-cluster`".to_owned(),
             ));
         }
         let survivor = self.survivor;
         let start = self.successful_start().ok_or_else(|| {
-            RunFinding::undecided(
+            Verdict::undecided(
                 Property::History,
                 format!("the history ends before n{survivor} has forced a new cluster"),
             )
@@ -173,7 +174,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         calls.collect()
     }
 
-    fn check_nothing_lost(&self, shared_index: u64) -> Result<(), RunFinding> {
+    fn check_nothing_lost(&self, shared_index: u64) -> Result<(), Verdict> {
         let survivor = self.survivor;
         let lost = self.before().iter().find_map(|event| {
             let (member, index) = reached_index(&event.what)?;
@@ -199,7 +200,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         &self,
         start: &ForceNewClusterRestart<'_>,
         former_calls: &BTreeSet<u64>,
-    ) -> Result<(), RunFinding> {
+    ) -> Result<(), Verdict> {
         let former = self.former_members();
         // The new cluster may have handled a login that was sent before the restart. The second loop removes such
         // logins from this set.
@@ -255,7 +256,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// Checks that the cluster created by `--force-new-cluster` starts at a higher auth revision than the old cluster
     /// ever reached. A JWT contains an auth revision but no cluster id, so reusing a revision could make an old JWT
     /// valid again.
-    fn check_auth_revision(&self, start: &ForceNewClusterRestart<'_>) -> Result<(), RunFinding> {
+    fn check_auth_revision(&self, start: &ForceNewClusterRestart<'_>) -> Result<(), Verdict> {
         let earlier = self.former_entries().chain(start.entries.iter().copied());
         let used = earlier.map(|entry| entry.auth_revision).max().unwrap_or(0);
         let first = start.first_entry.auth_revision;
@@ -271,7 +272,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     }
 
     /// Checks that former members answer no write and no linearizable read, unless enough of them have returned for a quorum.
-    fn check_former_members(&self) -> Result<(), RunFinding> {
+    fn check_former_members(&self) -> Result<(), Verdict> {
         let (former, events) = (self.former_members(), &self.history.events);
         let removals = events.iter().filter_map(|event| match &event.what {
             HistoryEventKind::Applied(it) if it.kind == "member-remove" && it.decision == "ok" => {
@@ -388,6 +389,8 @@ fn reporting_member(what: &HistoryEventKind) -> Option<u64> {
     }
 }
 
-fn violation(sentence: &str, subjects: Subjects) -> RunFinding {
-    RunFinding::violation(Property::P25, format!("{sentence} [P25]")).about(subjects)
+fn violation(sentence: &str, subjects: Subjects) -> Verdict {
+    Verdict::violation(Property::P25, sentence.to_owned())
+        .citing_property()
+        .about(subjects)
 }

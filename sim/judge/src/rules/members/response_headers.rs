@@ -2,10 +2,10 @@
 //! there is one, because histories from other sources may leave it out.
 
 use crate::facts::gatehouse::GatehouseFacts;
-use crate::facts::gatehouse::describe::{ViolationKind, headline_with_call};
+use crate::facts::gatehouse::describe::{self, ViolationKind};
 use crate::property::Property;
 use crate::record::{Op, Reply};
-use crate::report::findings::CheckFindings;
+use crate::report::findings::{CheckFindings, PropertyViolation};
 
 pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     // The simulator, whose histories have this hash, records the revisions.
@@ -35,9 +35,17 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
             }
             _ => continue,
         };
-        let subject = headline_with_call(evidence.run, call, ViolationKind::WrongResponse);
-        let sentence = format!("{subject} got a response {problem}");
-        findings.violation(call.ended, Property::P1, &sentence, vec![call.number]);
+        let violation = PropertyViolation::new(
+            call.ended,
+            Property::P1,
+            format!("{call} got a response {problem}"),
+            vec![call.number],
+        );
+        findings.record(violation.with_headline(describe::headline(
+            evidence.run,
+            call,
+            ViolationKind::WrongResponse,
+        )));
     }
 }
 

@@ -3,10 +3,10 @@
 //! (P10).
 
 use crate::facts::gatehouse::AgreedLog;
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, SnapshotInstalledEvent};
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 
 /// Checks that every snapshot which a member installed matches the state at the snapshot's log index.
 ///

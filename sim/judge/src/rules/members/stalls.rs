@@ -3,11 +3,11 @@
 
 use crate::facts::gatehouse::{AgreedLog, ClientCallTable, GatehouseFacts, describe};
 use crate::facts::timeline::Timeline;
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::Op;
 use crate::record::words::seconds;
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 use std::collections::BTreeSet;
 
 /// Maximum time, in microseconds, that a member may take to catch up with the other members after the simulator has

@@ -136,10 +136,5 @@ fn violation_at(
     sentence: String,
     calls: Vec<u64>,
 ) -> PropertyViolation {
-    PropertyViolation {
-        event: detected_at.event,
-        property,
-        sentence,
-        subjects: calls.into(),
-    }
+    PropertyViolation::new(detected_at.event, property, sentence, calls)
 }

@@ -72,17 +72,19 @@ fn check_use(evidence: &GatehouseFacts<'_>, used: TokenUse) -> Option<PropertyVi
     let decided = entry.map(|entry| entry.first_applied);
     let decided = decided.or(call.returned().map(|(end, _)| end))?;
     let sent = evidence.token_presented_at(call);
-    is_untrusted(evidence, (call.member, key), sent, decided).then(|| PropertyViolation {
-        event: decided.event,
-        property: Property::P6,
-        sentence: format!(
-            "{} {}, but its JWT (from call {token}) was signed with key {key}, which was not \
+    is_untrusted(evidence, (call.member, key), sent, decided).then(|| {
+        PropertyViolation::new(
+            decided.event,
+            Property::P6,
+            format!(
+                "{} {}, but its JWT (from call {token}) was signed with key {key}, which was not \
              in the key files that n{} had loaded",
-            describe::call(call),
-            used.describe(),
-            call.member
-        ),
-        subjects: vec![call.number, token].into(),
+                describe::call(call),
+                used.describe(),
+                call.member
+            ),
+            vec![call.number, token],
+        )
     })
 }
 
@@ -98,16 +100,11 @@ fn check_login(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<P
     let loads = evidence.jwt_keys.during(call.member, events);
     let loaded = loads.last()?.signing;
     let is_wrong = loads.iter().all(|load| load.signing != key);
-    is_wrong.then(|| PropertyViolation {
-        event: end.event,
-        property: Property::P7,
-        sentence: format!(
+    is_wrong.then(|| PropertyViolation::new(end.event, Property::P7, format!(
             "{} issued a JWT that was signed with key {key}, but n{} had loaded key {loaded} as its signing key",
             describe::call(call),
             call.member
-        ),
-        subjects: vec![call.number].into(),
-    })
+        ), vec![call.number]))
 }
 
 /// Returns a violation if `call` is a stream or a waiting lock call whose response depends on a write that was made after
@@ -137,16 +134,11 @@ fn check_late_data(
         && write.applied.auth_enabled
         && write.first_applied > call.invoked()
         && is_untrusted(evidence, (call.member, key), write.first_applied, end);
-    is_late.then(|| PropertyViolation {
-        event: end.event,
-        property: Property::P13,
-        sentence: format!(
+    is_late.then(|| PropertyViolation::new(end.event, Property::P13, format!(
             "{} received revision {revision}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
             call.member
-        ),
-        subjects: vec![call.number, token].into(),
-    })
+        ), vec![call.number, token]))
 }
 
 /// Returns a violation if `call` is a stream that stayed open long after its member had removed the key of its JWT,
@@ -164,15 +156,10 @@ fn check_watch_ends(
     let loads = evidence.jwt_keys.during(call.member, call.sent..=end.event);
     let last_trusting = loads.iter().rposition(|load| load.trusted.contains(&key))?;
     let removed_us = loads.get(last_trusting + 1)?.at_us;
-    (evidence.delivery_due(call, removed_us.max(call.last_served_us)) <= end.at_us).then(|| PropertyViolation {
-        event: end.event,
-        property: Property::P13,
-        sentence: format!(
+    (evidence.delivery_due(call, removed_us.max(call.last_served_us)) <= end.at_us).then(|| PropertyViolation::new(end.event, Property::P13, format!(
             "{} was still open {} ms after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
             end.at_us.saturating_sub(removed_us) / 1_000,
             call.member
-        ),
-        subjects: vec![call.number, token].into(),
-    })
+        ), vec![call.number, token]))
 }

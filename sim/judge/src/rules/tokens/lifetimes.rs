@@ -71,12 +71,12 @@ pub(crate) fn expired_early(
         idle_us / 1000,
         least_us / 1000
     );
-    Some(PropertyViolation {
-        event: entry.first_applied.event,
-        property: Property::P7,
+    Some(PropertyViolation::new(
+        entry.first_applied.event,
+        Property::P7,
         sentence,
-        subjects: vec![login].into(),
-    })
+        vec![login],
+    ))
 }
 
 /// Checks each use of a simple token in `uses`. The token must not have been overdue for expiry when it was used, and a
@@ -378,12 +378,12 @@ fn violation_at(
     call: &ClientCall<'_>,
     login: u64,
 ) -> PropertyViolation {
-    PropertyViolation {
-        event: detected_at.event,
+    PropertyViolation::new(
+        detected_at.event,
         property,
         sentence,
-        subjects: vec![call.number, login].into(),
-    }
+        vec![call.number, login],
+    )
 }
 
 /// Returns the times at which each simple token was issued and refreshed, in microseconds. The map's key is the call

@@ -3,11 +3,11 @@
 
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
 use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, describe};
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 
 /// Error that ends a stream whose token has expired.
 const EXPIRED: &str = "etcdserver: the watch's token has expired; open it again with a new token";

@@ -3,10 +3,10 @@
 
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, describe};
-use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::Op;
 use crate::report::findings::CheckFindings;
+use crate::subjects::Subjects;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 

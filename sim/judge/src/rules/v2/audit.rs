@@ -7,6 +7,7 @@ use crate::record::calls::{Call, notes::V2_NO_VALUE};
 use crate::record::words::describe_op;
 use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall};
 use crate::rules::audit::records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
+use crate::subjects::Subjects;
 use crate::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -36,7 +37,7 @@ fn check_calls(timeline: &Timeline<'_>) -> Option<Verdict> {
                 describe_op(timeline.calls[&missing.call].op),
                 missing.describe()
             );
-            Some(Verdict::violation("P24", sentence, vec![missing.call]))
+            Some(Verdict::violation("P24", sentence).about(vec![missing.call]))
         })
 }
 
@@ -179,7 +180,7 @@ fn check_callers(history: &History) -> Option<Verdict> {
                         credential.escape_debug(),
                         user.escape_debug()
                     );
-                    return Some(Verdict::violation("P24", sentence, Vec::new()));
+                    return Some(Verdict::violation("P24", sentence).about_member(*member));
                 }
             }
             _ => {}
@@ -242,11 +243,9 @@ fn check_changes(timeline: &Timeline<'_>) -> Option<Verdict> {
                                 Some((_, (_, AuditLevel::Auth, _)))
                             )
                         });
-                        return Some(Verdict::violation(
-                            "P24",
-                            sentence,
-                            changes.map(|call| call.number).collect(),
-                        ));
+                        let subjects = Subjects::at(&[*member], None)
+                            .with_calls(changes.map(|call| call.number));
+                        return Some(Verdict::violation("P24", sentence).about(subjects));
                     }
                 }
             }
@@ -283,7 +282,7 @@ fn check_changes_are_recorded(timeline: &Timeline<'_>) -> Option<Verdict> {
                 "the audit log of n{member} lacks the change that call {call} ({}) has made",
                 describe_op(sent[&call].op)
             );
-            Some(Verdict::violation("P24", sentence, vec![call]))
+            Some(Verdict::violation("P24", sentence).about(vec![call]))
         })
 }
 

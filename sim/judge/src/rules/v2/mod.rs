@@ -23,7 +23,6 @@ mod tests;
 
 use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::timeline::Timeline;
-use crate::finding::RunFinding;
 use crate::generic::linearizability::{
     History as Calls, PendingCallHandle, check_with_minimiser_limit,
 };
@@ -285,7 +284,7 @@ fn details(outcome: &Outcome) -> Vec<String> {
 impl HistorySplitByApiVersion {
     /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
     /// violation, for example that a member used an outdated password. Also checks the calls' audit records.
-    pub(crate) fn check_v2(&self, coverage: &mut RuleCoverage) -> RunFinding {
+    pub(crate) fn check_v2(&self, coverage: &mut RuleCoverage) -> Verdict {
         for _ in &self.members {
             coverage.count(Rule::V2, true);
         }
@@ -295,7 +294,7 @@ impl HistorySplitByApiVersion {
         if let Some(violation) = &self.audit_violation
             && verdict.kind != VerdictKind::Violation
         {
-            return violation.clone().into();
+            return violation.clone();
         }
         let verdict = match verdict.kind {
             VerdictKind::Violation => {
@@ -307,14 +306,13 @@ impl HistorySplitByApiVersion {
                 let member_prefix = member.map_or_else(String::new, |member| {
                     format!("n{member} gave a wrong answer: ")
                 });
-                Verdict {
-                    property: Some(PROPERTY.to_owned()),
-                    sentence: format!(
-                        "{member_prefix}over the v2 API, {causes}{}",
-                        verdict.sentence
-                    ),
-                    ..verdict
-                }
+                let observation = format!(
+                    "{member_prefix}over the v2 API, {causes}{}",
+                    verdict.observation
+                );
+                Verdict::violation(PROPERTY, observation)
+                    .about(verdict.calls)
+                    .with_explanation(verdict.explanation)
             }
             // No v2 call got a response, which is not a violation.
             VerdictKind::Undecided if verdict.property.as_deref() == Some("history") => {
@@ -322,6 +320,6 @@ impl HistorySplitByApiVersion {
             }
             _ => verdict,
         };
-        RunFinding::revealed_by(verdict, blocked)
+        verdict.revealed_by(blocked)
     }
 }

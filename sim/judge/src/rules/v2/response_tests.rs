@@ -95,7 +95,6 @@ fn verdict(calls: Vec<(&str, &Value, &Outcome)>, lines: Vec<String>) -> Verdict 
     super::tests::split_history(&history)
         .unwrap()
         .check_v2(&mut Default::default())
-        .verdict
 }
 
 /// Asserts that the correct responses of `rows` pass, and that each wrong one is a violation. Before the rows, `bob`

@@ -124,7 +124,7 @@ fn assert_verdict(more: Vec<TestCall>, kind: VerdictKind) {
     calls.extend(more);
     let parts = split_history(&history(calls)).unwrap();
     assert!(parts.rest.is_none());
-    let verdict = parts.check_v2(&mut Default::default()).verdict;
+    let verdict = parts.check_v2(&mut Default::default());
     assert_eq!(verdict.kind, kind, "{verdict}");
 }
 
@@ -205,8 +205,7 @@ fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
     };
     let verdict = split_history(&history_of(calls, late))
         .unwrap()
-        .check_v2(&mut Default::default())
-        .verdict;
+        .check_v2(&mut Default::default());
     assert_eq!(verdict.kind, VerdictKind::Violation, "{name}: {verdict}");
     let expected = format!(" gave a wrong answer: over the v2 API, {name}: ");
     assert!(verdict.sentence.contains(&expected), "{name}: {verdict}");
@@ -337,8 +336,7 @@ fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
     let verdict = split_history(&history(calls))
         .unwrap()
-        .check_v2(&mut Default::default())
-        .verdict;
+        .check_v2(&mut Default::default());
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(
         verdict

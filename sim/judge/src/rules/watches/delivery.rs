@@ -11,7 +11,6 @@ use super::{events, old_compactions, options};
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
-use crate::finding::Subjects;
 use crate::model::inconclusive_errors::AUTH_WAS_ENABLED;
 use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;
@@ -19,6 +18,7 @@ use crate::record::{Op, Outcome, ReceivedWatchEvent, WatchCallResult, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::tokens::{jwt_expiry, key_rotation};
+use crate::subjects::Subjects;
 use crate::text::Text;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -187,22 +187,21 @@ impl WatchChecker {
             if let (Some((property, sentence, calls, revision)), Some((end, _))) =
                 (found, call.returned())
             {
-                findings.record(PropertyViolation {
-                    event: end.event,
+                let subjects = Subjects {
+                    revision,
+                    ..Subjects::from(vec![call.number]).with_calls(calls)
+                };
+                let violation = PropertyViolation::new(
+                    end.event,
                     property,
-                    sentence: format!(
-                        "{} {sentence}",
-                        describe::headline_with_call(
-                            pass.evidence.run,
-                            call,
-                            ViolationKind::WrongResponse
-                        )
-                    ),
-                    subjects: Subjects {
-                        revision,
-                        ..Subjects::default().with_calls(std::iter::once(call.number).chain(calls))
-                    },
-                });
+                    format!("{call} {sentence}"),
+                    subjects,
+                );
+                findings.record(violation.with_headline(describe::headline(
+                    pass.evidence.run,
+                    call,
+                    ViolationKind::WrongResponse,
+                )));
             }
         }
     }

@@ -1,10 +1,11 @@
 //! Checks that a call succeeds in time, beside greedy clients (P32) or without a competitor (P35).
 
-use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::workload::TimedCall;
+use crate::subjects::Subjects;
+use crate::verdict::Verdict;
 
-pub(super) fn check(call: &TimedCall) -> Option<RunFinding> {
+pub(super) fn check(call: &TimedCall) -> Option<Verdict> {
     let name = &call.name;
     let problem = match &call.result {
         Some(Ok(())) => return None,
@@ -20,8 +21,8 @@ pub(super) fn check(call: &TimedCall) -> Option<RunFinding> {
         true => Property::P35,
         false => Property::P32,
     };
-    let mut finding = RunFinding::violation(property, sentence);
+    let mut finding = Verdict::violation(property, sentence);
     let sent = call.sent.as_secs_f64();
-    finding.verdict.explanation = vec![format!("the {name} began at {sent:.3} s")];
+    finding.explanation = vec![format!("the {name} began at {sent:.3} s")];
     Some(finding.about(Subjects::at(call.member.as_slice(), None)))
 }

@@ -2,14 +2,15 @@
 //! compaction, defragmentation and large deletions cause no leader election (P23). The header says whether
 //! these properties apply.
 
-use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::operations::leaf_ops;
 use crate::record::{Event, History, HistoryEventKind, Op, Outcome, words};
+use crate::subjects::Subjects;
+use crate::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the first violation.
-pub(super) fn check(History { header, events }: &History) -> Option<RunFinding> {
+pub(super) fn check(History { header, events }: &History) -> Option<Verdict> {
     let clients = BTreeSet::from_iter(header.healthy_clients.iter().map(String::as_str));
     let mut pending = BTreeMap::new();
     let (mut leader, mut maintenance) = (None, None);
@@ -45,7 +46,7 @@ pub(super) fn check(History { header, events }: &History) -> Option<RunFinding> 
                     let sentence = format!(
                         "no fault was injected, but n{member} did not serve call {call}, {op}: {outcome}"
                     );
-                    return Some(RunFinding::violation(Property::P22, sentence).about(vec![*call]));
+                    return Some(Verdict::violation(Property::P22, sentence).about(vec![*call]));
                 }
             }
             HistoryEventKind::Role {
@@ -84,19 +85,19 @@ fn is_unanswered(outcome: &Outcome) -> bool {
     }
 }
 
-fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> RunFinding {
+fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
     let ms = at_us / 1_000;
     let lost = format!("no fault was injected, but n{leader} lost leadership at {ms} ms");
     match maintenance {
         Some((call, op)) => {
             let sentence = format!("{lost}, after call {call}, {}", words::describe_op(op));
-            RunFinding::violation(Property::P23, sentence)
+            Verdict::violation(Property::P23, sentence)
                 .about(Subjects::at(&[leader], None).with_calls([call]))
         }
         None => {
             let mut subjects = Subjects::at(&[leader], None);
             subjects.at_us = Some(at_us);
-            RunFinding::violation(Property::P22, lost).about(subjects)
+            Verdict::violation(Property::P22, lost).about(subjects)
         }
     }
 }

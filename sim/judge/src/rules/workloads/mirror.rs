@@ -2,12 +2,13 @@
 //! each of its transactions writes the position key, with a value that the mirror reports when it sends it.
 
 use super::mirror_evidence::{ClusterHistory, MirrorEvidence, POSITION_KEY, PREFIX};
-use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::workload::{
     ClientCall, ClientRequest, KeyEvent, KeyState, ZeroLagReport, describe,
 };
 use crate::report::coverage::{Rule, RuleCoverage};
+use crate::subjects::Subjects;
+use crate::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ pub(super) fn check(
     evidence: &MirrorEvidence,
     copy: Duration,
     coverage: &mut RuleCoverage,
-) -> Result<(), RunFinding> {
+) -> Result<(), Verdict> {
     let events = &evidence.destination.events;
     let positions = events.iter().filter(|event| event.key == POSITION_KEY);
     let all = evidence.source.events.iter().chain(events);
@@ -77,7 +78,7 @@ pub(super) fn check(
 }
 
 /// Checks that the mirror keeps giving its signal to switch while clients work and no fault is active.
-fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
+fn check_progress(evidence: &MirrorEvidence) -> Result<(), Verdict> {
     let (mut last, end) = (evidence.calm.start, evidence.calm.end);
     let zeros = evidence.zeros.iter();
     let shown =
@@ -100,7 +101,7 @@ fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
                 at_us,
                 ..Subjects::default()
             };
-            return Err(RunFinding::violation(Property::P36, sentence).about(subjects));
+            return Err(Verdict::violation(Property::P36, sentence).about(subjects));
         }
         last = last.max(time);
     }
@@ -125,7 +126,7 @@ impl Checker<'_> {
         key: &str,
         until: Option<Duration>,
         sentence: String,
-    ) -> RunFinding {
+    ) -> Verdict {
         let is_shown = |call: &&ClientCall| {
             until.is_none_or(|until| call.sent <= until)
                 && matches!(&call.request, ClientRequest::Write(changes) if changes.iter().any(|it| it.0 == key))
@@ -135,7 +136,7 @@ impl Checker<'_> {
             at_us: until.and_then(|time| time.as_micros().try_into().ok()),
             ..Subjects::default()
         };
-        let mut finding = RunFinding::violation(property, sentence).about(subjects);
+        let mut finding = Verdict::violation(property, sentence).about(subjects);
         let shown = self.evidence.calls.iter().rev().filter(is_shown);
         for call in shown.take(CALLS_SHOWN) {
             let side = ["source", "destination"][usize::from(call.in_destination)];
@@ -143,7 +144,7 @@ impl Checker<'_> {
             let outcome = call.acknowledged.map(|(_, at)| format!("revision {at}"));
             let outcome = outcome.as_deref().unwrap_or("not acknowledged");
             let line = format!("call to the {side} at {sent:.3} s: {request} ({outcome})");
-            finding.verdict.explanation.insert(0, line);
+            finding.explanation.insert(0, line);
         }
         finding
     }
@@ -175,11 +176,7 @@ impl Checker<'_> {
     }
 
     /// Checks that each put without a lease arrives, if it was made in the calm period after the mirror had caught up.
-    fn check_no_skips(
-        &self,
-        copy: Duration,
-        coverage: &mut RuleCoverage,
-    ) -> Result<(), RunFinding> {
+    fn check_no_skips(&self, copy: Duration, coverage: &mut RuleCoverage) -> Result<(), Verdict> {
         let (evidence, second) = (self.evidence, Duration::from_secs(1));
         let mut zeros = evidence.zeros.iter();
         let Some(zero) = zeros.find(|zero| evidence.calm.contains(&zero.measured)) else {
@@ -216,7 +213,7 @@ impl Checker<'_> {
 
     /// Checks that no write of the mirror to `key` undoes what a client has done in the destination. Clients never
     /// return to the source, so all that the source has about such a key is older.
-    fn check_writes(&self, key: &str) -> Result<(), RunFinding> {
+    fn check_writes(&self, key: &str) -> Result<(), Verdict> {
         let events: Vec<&KeyEvent> = events_of(&self.evidence.destination, key).collect();
         for (at, pair) in events.windows(2).enumerate() {
             let (before, write) = (pair[0], pair[1]);
@@ -385,7 +382,7 @@ impl Checker<'_> {
     }
 
     /// Checks that every key of the destination has the state that the source had acknowledged, or a later one.
-    fn check_zero_lag(&self, report: &ZeroLagReport) -> Result<(), RunFinding> {
+    fn check_zero_lag(&self, report: &ZeroLagReport) -> Result<(), Verdict> {
         let (source, destination) = (&self.evidence.source, &self.evidence.destination);
         let acknowledged = self.acknowledged_at(report.measured);
         let latest = report.latest.unwrap_or(i64::MAX);

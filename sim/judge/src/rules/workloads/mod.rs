@@ -8,10 +8,10 @@ pub mod mirror_evidence;
 pub use mirror::GAP_MAX;
 
 use crate::facts::timeline::Timeline;
-use crate::finding::RunFinding;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{History, HistoryEventKind};
 use crate::report::coverage::{Rule, RuleCoverage};
+use crate::verdict::Verdict;
 use mirror_evidence::MirrorEvidence;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub(crate) fn has_all_calls(timeline: &Timeline<'_>) -> bool {
     timeline.calls.is_empty() && count_calls(timeline.history) > 0
 }
 
-pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> RunFinding {
+pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Verdict {
     let (mut found, mut evidence) = (health::check(history), MirrorEvidence::default());
     for record in records(history) {
         match record {

@@ -18,11 +18,11 @@ use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use cache::FindingCache;
-use gatehouse_clients::findings::{PLAN, STUCK};
 use gatehouse_clients::plan::{InjectedStall, RandomRange, Stall};
 use gatehouse_clients::plural::counted;
 use gatehouse_clients::reduce::simplification::with_named_stalls;
 use gatehouse_judge::live::covers;
+use gatehouse_judge::live::{PLAN, STUCK};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
@@ -456,7 +456,7 @@ impl<'a> BaselineComparison<'a> {
         Ok(Classification::New(NewFinding {
             signature: signature.to_owned(),
             headline: (failed.notes.failures.first())
-                .map_or_else(String::new, |it| it.headline.clone()),
+                .map_or_else(String::new, |it| it.cause_headline.clone()),
             scenario: original.plan.name.clone(),
             seed: original.seed,
             seeds: own.decided,

@@ -75,7 +75,7 @@ impl Campaign {
         args: &ValidatedArgs,
     ) -> Result<FailureExample, CommandError> {
         let mut example = FailureExample {
-            headline: group.runs[0].verdict().sentence,
+            headline: group.runs[0].sentence.clone(),
             names: Vec::from_iter(
                 group
                     .runs
@@ -92,13 +92,19 @@ impl Campaign {
             checked,
         }) = self.first_stored(group)?
         {
-            example.headline = VerdictSummary::new(&checked.finding.verdict, &history).headline;
+            example.headline = VerdictSummary::new(&checked.verdict, &history).headline;
             conditions = RunConditions::of(&history);
-            example.race = gatehouse_sim::report::race(&history, &checked);
-            example.page = Some(write_page(&file, &history, &checked, args)?);
+            example.race = gatehouse_sim::report::race(&history, &checked.verdict);
+            example.page = Some(write_page(
+                &file,
+                &history,
+                &checked.verdict,
+                &checked.findings,
+                args,
+            )?);
             example.replay = Some(
                 StoredRun::find(&file, &history)
-                    .commands(&checked.finding, args)
+                    .commands(&checked.verdict, args)
                     .join("\n"),
             );
         }

@@ -4,13 +4,12 @@ use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
-use gatehouse_judge::Diagnosis;
 use gatehouse_judge::coverage::{CaseCounts, Rule, RuleCoverage};
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::report::CheckedRun;
+use gatehouse_judge::{Diagnosis, Effort, judge};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,7 +44,7 @@ pub(crate) struct FailureGroup<'c> {
 pub(crate) struct StoredFailure {
     pub(crate) file: PathBuf,
     pub(crate) history: History,
-    pub(crate) checked: CheckedRun,
+    pub(crate) checked: Diagnosis,
 }
 
 impl Campaign {
@@ -210,23 +209,22 @@ impl Campaign {
             let file = name.map(|name| self.directory.join(name));
             if let Some(file) = file.filter(|file| file.is_file()) {
                 let history = load_history(&file)?;
-                let Diagnosis {
-                    finding, report, ..
-                } = Diagnosis::of(&history);
+                let mut checked = judge(&history, Effort::Full);
                 // The run of an edited plan may have replaced the history.
-                if run.findings.is_empty() && finding.verdict.kind != run.verdict {
+                if run.findings.is_empty() && checked.verdict.kind != run.verdict {
                     continue;
                 }
-                let finding = report.as_ref().map_or(finding, |report| {
-                    let named = report.findings.iter().find(|it| it.signature == group.name);
-                    named
-                        .map_or_else(|| run.verdict(), |it| it.verdict.clone())
-                        .into()
-                });
+                if let Some(named) = checked
+                    .findings
+                    .iter()
+                    .find(|it| it.signature == group.name)
+                {
+                    checked.verdict = named.clone();
+                }
                 return Ok(Some(StoredFailure {
                     file,
                     history,
-                    checked: CheckedRun::new(finding, report),
+                    checked,
                 }));
             }
         }

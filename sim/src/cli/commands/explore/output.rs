@@ -124,7 +124,7 @@ fn print_failure(
             output.schedules
         )?,
     }
-    let shown = race(&run.history, &run.finding()).concat();
+    let shown = race(&run.history, &run.verdict).concat();
     let scheduled = run.notes.delays.iter().filter(|delay| delay.is_scheduled);
     for delay in scheduled.filter(|delay| !shown.contains(&delay.description)) {
         writeln!(

@@ -20,7 +20,6 @@ use crate::cli::run_log;
 use gatehouse_check::file_error::with_path;
 use gatehouse_clients::matrix::{self, Cell};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::report::CheckedRun;
 use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use results::{CellResult, Results};
 use serde_json::json;
@@ -169,12 +168,7 @@ fn store(
     let history = ReportDirectory::new(args.report.clone())?.store_if_needed(&run)?;
     if let Some(history) = &history {
         write_plan(history, &spec.plan)?;
-        write_page(
-            history,
-            &run.history,
-            &CheckedRun::new(run.finding(), None),
-            args,
-        )?;
+        write_page(history, &run.history, &run.verdict, &[], args)?;
     }
     Ok((run, history))
 }

@@ -20,9 +20,10 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{scale_limits, set_read_cost, set_row_costs};
 use gatehouse_clients::calls::fetch_metrics;
 use gatehouse_clients::plan::{GreedyClient, GreedyKind, GreedySpec, GreedyToken};
-use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::FaultEvent;
+use gatehouse_judge::subjects::Subjects;
+use gatehouse_judge::verdict::Verdict;
 use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,7 +139,7 @@ impl GreedyRun {
 
     /// Reports what a probe of `members` has found.
     fn fail(&self, members: &[u64], sentence: String) -> Abandoned {
-        let finding = RunFinding::violation(Property::P32, sentence);
+        let finding = Verdict::violation(Property::P32, sentence);
         self.recorder
             .report(finding.about(Subjects::at(members, None)));
         Abandoned

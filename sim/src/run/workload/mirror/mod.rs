@@ -12,8 +12,6 @@ mod process_faults;
 mod progress;
 mod watcher;
 
-pub(crate) use progress::has_calm_period;
-
 use super::{Workload, WorkloadEnvironment};
 use crate::run::cluster::{MemberKind, SimulatedCluster};
 use crate::support::session::Session;
@@ -21,8 +19,8 @@ use client::Client;
 use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
 use gatehouse_clients::plan::MirrorSide;
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::workload::ClientRequest;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::workloads::mirror_evidence::PREFIX;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
@@ -90,7 +88,7 @@ impl Workload for MirrorWorkload {
             }
             (None, Ok(_)) => return,
         };
-        self.context.recorder.report(RunFinding::stuck(sentence));
+        self.context.recorder.report(Verdict::stuck(sentence));
     }
 
     async fn collect(self) {

@@ -23,12 +23,6 @@ pub(super) fn note_interruption(context: &MirrorContext, phase: MirrorPhase, pre
     }
 }
 
-/// Whether the clients of `spec` work long enough after its faults for the check to apply.
-pub(crate) fn has_calm_period(spec: &MirrorSpec) -> bool {
-    let calm = calm_period(spec);
-    calm.start + GAP_MAX < calm.end
-}
-
 pub(super) fn calm_period(spec: &MirrorSpec) -> Range<Duration> {
     let last_end = spec
         .faults

@@ -4,8 +4,8 @@ use super::script::{
     ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, found, get, put, revoke_alices_role, txn,
     txn_reply, watch,
 };
-use crate::live::{RuleSet, ViolationImpact};
-use crate::verdict::VerdictKind;
+use crate::live::RuleSet;
+use crate::verdict::{VerdictKind, ViolationImpact};
 use serde_json::{Value, json};
 
 /// Returns key-value calls that alice has no permission to make. Each tuple holds the request, a successful response,
@@ -143,7 +143,7 @@ fn report_lists_one_violation_per_cause_in_order_of_severity() {
     ]);
     assert_eq!(
         script.report(RuleSet::Etcd).findings[0].impact,
-        ViolationImpact::DataDisclosed
+        Some(ViolationImpact::DataDisclosed)
     );
 }
 

@@ -118,9 +118,9 @@ fn wrong_responses_with_a_common_cause_are_reported_as_one_violation() {
     script.ok("alice", &watch("a", ""), &events(&[(3, "a", "1")]));
     script.ok("alice", &get("a"), &found(3, "a", "1", 3));
     script.assert_findings(&["order/none"]);
-    let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned(), Vec::new());
+    let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned());
     script.push(HistoryEventKind::Over {
-        failure: Some(Box::new((&failure).into())),
+        failure: Some(Box::new(failure)),
     });
     script.assert_findings(&["members/disagree"]);
 }

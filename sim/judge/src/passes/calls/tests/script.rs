@@ -1,9 +1,10 @@
 //! Builds histories call by call. Requests and responses are written as in a history file.
 
-use crate::live::{Report, RuleSet, ToleratedServerBehaviour, check};
+use crate::live::{RuleSet, ToleratedServerBehaviour};
 use crate::record::{Event, Header, History, HistoryEventKind, IssuedJwt, Outcome, SimulatedEtcd};
 use crate::report::summary::VerdictSummary;
 use crate::verdict::VerdictKind;
+use crate::{Diagnosis, Effort, judge};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -138,7 +139,7 @@ impl HistoryBuilder {
         self.history.events.push(Event { at_us, what });
     }
 
-    pub(super) fn report(&self, rules: RuleSet) -> Report {
+    pub(super) fn report(&self, rules: RuleSet) -> Diagnosis {
         check(&self.history, rules)
     }
 
@@ -183,6 +184,12 @@ impl HistoryBuilder {
             .collect();
         assert_eq!((found, gatehouse.tolerated.len()), (vec![signature], 0));
     }
+}
+
+pub(super) fn check(history: &History, rules: RuleSet) -> Diagnosis {
+    let mut history = history.clone();
+    history.header.rules = Some(rules);
+    judge(&history, Effort::Full)
 }
 
 pub(super) fn put(key: &str, value: &str) -> Value {

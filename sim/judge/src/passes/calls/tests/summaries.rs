@@ -1,7 +1,8 @@
 //! Tests the headlines and call lines with which findings are printed.
 
 use super::script::{ANONYMOUS, HistoryBuilder, found, get, put, txn, txn_reply};
-use crate::live::{RuleSet, ViolationImpact};
+use crate::live::RuleSet;
+use crate::verdict::ViolationImpact;
 use serde_json::json;
 
 #[test]
@@ -89,7 +90,7 @@ fn anonymous_lease_call_is_ranked_by_whether_it_writes() {
         let finding = &report.findings[0];
         assert_eq!(
             (&*finding.signature, finding.impact),
-            ("lease/anonymous", impact)
+            ("lease/anonymous", Some(impact))
         );
     }
 }

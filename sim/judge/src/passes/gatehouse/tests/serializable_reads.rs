@@ -3,9 +3,9 @@
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
-use crate::judgement::Diagnosis;
+use crate::RevokedAccessStats;
 use crate::record::HistoryEventKind;
-use crate::rules::access::staleness::RevokedAccessStats;
+use crate::{Effort, judge};
 
 #[test]
 fn misreported_log_index_of_a_read_gives_an_undecided_verdict() {
@@ -119,11 +119,11 @@ fn delay_of_a_revocation_is_measured_from_the_acknowledgement_to_the_client() {
             max_entries: 1,
             calls: 1,
         };
-        assert_eq!(Diagnosis::of(&history).staleness, expected);
+        assert_eq!(judge(&history, Effort::Full).staleness, expected);
     }
     let (history, _) = stale_read_history(400, false, put("/app/x", "1"));
     assert_eq!(
-        Diagnosis::of(&history).staleness,
+        judge(&history, Effort::Full).staleness,
         RevokedAccessStats::default()
     );
 }

@@ -3,14 +3,16 @@
 //! The fields of all event kinds are read directly into one struct. Finding the kind first and the fields afterwards
 //! would buffer each line again and lose the column numbers.
 
-use crate::finding::RunFinding;
+use crate::record::failure::StoredFailure;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{
-    Annotation, CallStage, ClusterReport, CommittedEntry, EntryAppliedEvent, Event, Failure,
+    Annotation, CallStage, ClusterReport, CommittedEntry, EntryAppliedEvent, Event,
     HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome, RaftMessageGroup,
     RefreshedOrExpiredToken, SnapshotInstalledEvent, WatchResponse,
 };
+use crate::subjects::Subjects;
 use crate::text::Text;
+use crate::verdict::Verdict;
 use serde::Deserialize;
 
 /// The kind of event that one line of a history file describes. It is the value of the JSON field `event`.
@@ -96,15 +98,23 @@ pub(super) struct EventLine {
     messages: Option<Box<[RaftMessageGroup]>>,
     annotations: Option<Box<[Annotation]>>,
     lines: Option<Box<[String]>>,
-    failure: Option<Box<Failure>>,
+    failure: Option<Box<StoredFailure>>,
     entry: Option<Box<CommittedEntry>>,
     snapshot: Option<bool>,
     responses: Option<Box<[WatchResponse]>>,
     cluster: Option<Box<ClusterReport>>,
     records: Option<Box<[WorkloadRecord]>>,
-    finding: Option<Box<RunFinding>>,
+    finding: Option<Box<FoundLine>>,
     step: Option<Text>,
     stage: Option<CallStage>,
+}
+
+/// Details of the failure in the line that follows. Releases up to 0.8 stored them as an event of their own.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FoundLine {
+    verdict: Verdict,
+    subjects: Option<Subjects>,
 }
 
 /// Moves the value out of `field` and returns it. If `field` is `None`, returns an error message which says that the
@@ -116,6 +126,17 @@ fn take_required<T>(name: &str, field: &mut Option<T>) -> Result<T, String> {
 }
 
 impl EventLine {
+    /// Moves the details of a failure from their own line to the next, through `held`. Returns `false` for their own line.
+    pub(super) fn carry_details(&mut self, held: &mut Option<Box<FoundLine>>) -> bool {
+        if let (Some(found), Some(failure)) = (held.take(), &mut self.failure) {
+            (failure.explanation, failure.subjects) = (found.verdict.explanation, found.subjects);
+        }
+        *held = self
+            .finding
+            .take_if(|_| matches!(self.event, EventKind::Found));
+        held.is_none()
+    }
+
     /// Converts the line to an event.
     ///
     /// # Errors
@@ -216,14 +237,12 @@ impl EventLine {
                 stage: take_required("stage", &mut self.stage)?,
                 member: self.take_member()?,
             },
-            EventKind::Found => HistoryEventKind::Found {
-                finding: take_required("finding", &mut self.finding)?,
-            },
+            EventKind::Found => return Err("missing field `finding`".to_owned()),
             EventKind::Workload => HistoryEventKind::Workload {
                 records: take_required("records", &mut self.records)?,
             },
             EventKind::Over => HistoryEventKind::Over {
-                failure: self.failure.take(),
+                failure: self.failure.take().map(|it| (*it).into()),
             },
         })
     }

@@ -10,6 +10,7 @@
 mod header;
 mod line;
 mod line_error;
+mod upgrade;
 
 #[cfg(test)]
 mod mutations;
@@ -120,26 +121,30 @@ fn decode_history(
     let first = first.strip_prefix('\u{feff}').unwrap_or(first);
     let header = header::read(first, check_header).map_err(|defect| lines.error(defect))?;
     let mut validator = EventValidator::new(&header);
-    let mut events = Vec::new();
+    let (mut events, mut count, mut found) = (Vec::new(), 0, None);
     loop {
         let Some(text) = lines.next_line()? else {
             let what =
                 "the file is truncated: the last line, with the number of events, is missing";
             return Err(lines.error(HistoryFileLineError::at_start(what)));
         };
-        let line: EventLine = match serde_json::from_str(text) {
+        let mut line: EventLine = match serde_json::from_str(text) {
             Ok(line) => line,
             Err(cause) => match serde_json::from_str(text) {
                 Ok(HistoryTrailer { end }) => {
-                    lines.check_trailer(end, events.len())?;
+                    lines.check_trailer(end, count)?;
                     break;
                 }
                 Err(_) => return Err(lines.error(HistoryFileLineError::from(cause))),
             },
         };
-        if events.len() == EVENTS_MAX {
+        if count == EVENTS_MAX {
             let what = format!("more than {EVENTS_MAX} events");
             return Err(lines.error(HistoryFileLineError::at_start(what)));
+        }
+        count += 1;
+        if !line.carry_details(&mut found) {
+            continue;
         }
         let event = line.into_event().map_err(HistoryFileLineError::at_start);
         let event = event.and_then(|event| match validator.validate(&event) {
@@ -155,7 +160,11 @@ fn decode_history(
             Err(defect) => return Err(lines.error(defect)),
         }
     }
-    Ok(History { header, events })
+    let mut history = History { header, events };
+    if history.header.version == 1 {
+        upgrade::from_version_1(&mut history);
+    }
+    Ok(history)
 }
 
 /// Returns an event as JSON, without its time.

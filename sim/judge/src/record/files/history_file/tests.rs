@@ -244,6 +244,8 @@ fn message_events() -> Vec<HistoryEventKind> {
     };
     let messages = Box::new([messages]);
     let annotations = Box::new([crate::record::Annotation {
+        window: Some("check-to-read".into()),
+        index: Some(4),
         from_us: 7,
         until_us: 9,
         member: 1,
@@ -469,7 +471,7 @@ fn error_column_lookup_does_not_mistake_a_string_value_for_a_field_name() {
 
 #[test]
 fn unsupported_format_version_is_rejected() {
-    let newer = HEADER.replace(r#""version":1"#, r#""version":2,"more":true"#);
+    let newer = HEADER.replace(r#""version":1"#, r#""version":3,"more":true"#);
     assert_error(
         &[&newer],
         ":1:1: the file has format version 2, but this program supports only versions up to 1",

@@ -5,8 +5,8 @@ mod members;
 mod refusals;
 mod watches;
 
-use super::script::{ANONYMOUS, get, put};
-use crate::live::{RuleSet, check, is_known_signature};
+use super::script::{ANONYMOUS, check, get, put};
+use crate::live::{RuleSet, is_known_signature};
 use crate::model::Refusal;
 use crate::record::operations::may_write;
 use crate::record::{

@@ -1,8 +1,8 @@
 //! Tests of the causes that refusals, failures and lost answers need.
 
 use super::members::{add_learner, with_learner};
-use super::{Cluster, DENIED, INVALID_TOKEN, ROOT, get, put, value, with_lease};
-use crate::live::{RuleSet, check};
+use super::{Cluster, DENIED, INVALID_TOKEN, ROOT, check, get, put, value, with_lease};
+use crate::live::RuleSet;
 use crate::model::Refusal;
 use crate::record::{HistoryEventKind, Outcome};
 use serde_json::{Value, json};

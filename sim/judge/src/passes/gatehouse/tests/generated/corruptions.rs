@@ -2,13 +2,14 @@
 //! not panic after random corruptions.
 
 use super::{RUNS, generate};
-use crate::judgement::{Diagnosis, verdict_of};
+use crate::judgement::verdict_of;
 use crate::model::Refusal;
 use crate::passes::gatehouse::tests::decisions::swap_entries;
 use crate::passes::gatehouse::tests::script::refused;
 use crate::record::{EntryAppliedEvent, History, HistoryEventKind, Outcome};
 use crate::support::random::{Rng, thorough};
 use crate::verdict::VerdictKind;
+use crate::{Effort, judge};
 use std::collections::BTreeSet;
 
 /// Asserts that the checker does not accept `history`, which the test has corrupted. `mutation` and `seed` appear in
@@ -22,7 +23,7 @@ pub(in crate::passes::gatehouse::tests) fn assert_rejected(
     // The full check spends most of its time on explaining the violation.
     let verdict = match thorough(false, true) {
         true => verdict_of(history),
-        false => Diagnosis::briefly(history).finding.verdict,
+        false => judge(history, Effort::Brief).verdict,
     };
     assert_ne!(verdict.kind, VerdictKind::Ok, "{mutation}, seed {seed}");
 }

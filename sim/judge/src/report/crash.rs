@@ -1,14 +1,30 @@
 //! Names the place of a member's crash, so that two crashes have different signatures. The name has no line number,
 //! because it must stay the same when a patch moves the code. The headline has the line.
 
+use crate::verdict::{Verdict, ViolationImpact};
+
+/// Signature of a member that has ended by itself. The place of the crash follows it, if it is known.
+pub const CRASH: &str = "member/crash";
+
 /// Parts of the names of functions that only report a panic.
 const REPORTERS: [&str; 4] = ["Logger)", ".Panic", ".Fatal", ".Assert"];
 
 /// Number of words of a fatal log message that name it.
 const MESSAGE_WORDS_MAX: usize = 6;
 
+/// Makes a finding of a member's crash. The explanation of `crash` is Go's stack trace or the end of the log.
+pub fn crash_finding(crash: Verdict) -> Verdict {
+    let place = place(&crash.explanation).map(|place| format!("/{place}"));
+    Verdict {
+        signature: CRASH.to_owned() + &place.unwrap_or_default(),
+        cause_headline: headline(&crash.explanation),
+        impact: Some(ViolationImpact::NoProgress),
+        ..crash
+    }
+}
+
 /// Returns the place of a crash, given Go's stack trace or the end of etcd's log.
-pub(super) fn place(lines: &[String]) -> Option<String> {
+fn place(lines: &[String]) -> Option<String> {
     let starts_with = |start: &str| lines.iter().any(|line| line.starts_with(start));
     // The simulator stops a member that does not finish its step, wherever it is.
     if starts_with("SIGQUIT: ") {
@@ -34,7 +50,7 @@ pub(super) fn place(lines: &[String]) -> Option<String> {
 }
 
 /// Describes a crash by its panic or fatal message and its line of source, as far as `lines` has them.
-pub(super) fn headline(lines: &[String]) -> String {
+fn headline(lines: &[String]) -> String {
     let mut headline = "a member crashed".to_owned();
     let is_panic =
         |line: &&String| line.starts_with("panic: ") || line.starts_with("fatal error: ");
@@ -67,9 +83,7 @@ fn is_closure(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::place;
-    use crate::findings::PlanFailure;
-    use gatehouse_judge::verdict::Verdict;
+    use super::*;
 
     #[test]
     fn headline_of_a_crash_has_its_panic_and_line() {
@@ -86,8 +100,10 @@ mod tests {
                 explanation: text.lines().map(str::to_owned).collect(),
                 ..Verdict::ok()
             };
-            let failures = PlanFailure::all_of(&[], &crash, Some(&crash));
-            assert_eq!(failures[0].headline, format!("a member crashed{expected}"));
+            assert_eq!(
+                crash_finding(crash).cause_headline,
+                format!("a member crashed{expected}")
+            );
         }
     }
 
