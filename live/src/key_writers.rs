@@ -50,7 +50,7 @@ fn may_write(op: &Op, key: &str, leases: &mut Vec<i64>) -> bool {
         written == key
     };
     match op {
-        _ if let Some(it) = op.as_put() => put(it.key, it.lease),
+        Op::Put { key, lease, .. } => put(key, *lease),
         Op::Lock { name, lease }
         | Op::Unlock { name, lease }
         | Op::Campaign { name, lease, .. }

@@ -4,7 +4,7 @@
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::LIVE_LEASE_IDS;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::record::{Compare, Grant, Op, Reply, ReturnedKeyValue};
+use gatehouse_judge::record::{Compare, Grant, Op, Reply, ReturnedKeyValue, WatchRequest};
 use gatehouse_judge::text::Text;
 
 /// Name of the root user and the root role. Both are shared by the whole cluster and are never prefixed.
@@ -163,8 +163,7 @@ impl PlanNamespace {
             Op::Put { key, lease, .. } => (*key, *lease) = (self.key(key), self.lease(*lease)),
             Op::Get { key, range_end, .. }
             | Op::Delete { key, range_end, .. }
-            | Op::Watch { key, range_end, .. }
-            | Op::WatchWith { key, range_end, .. } => {
+            | Op::Watch(WatchRequest { key, range_end, .. }) => {
                 (*key, *range_end) = (self.key(key), self.range_end(range_end));
             }
             Op::LeaseGrant { lease, .. }
@@ -297,18 +296,19 @@ mod tests {
 
     #[test]
     fn open_ended_watch_is_limited_to_the_namespace_by_default() {
-        let watch = Op::Watch {
+        let watch = Op::Watch(WatchRequest {
             key: "a".into(),
             range_end: "\0".into(),
             start_revision: 0,
             for_ms: 1,
-        };
+            options: Default::default(),
+        });
         let names = PlanNamespace::new("live/x/1");
         for (names, expected) in [
             (names.clone(), "live/x/10"),
             (names.with_open_ranges(), "\0"),
         ] {
-            let Op::Watch { key, range_end, .. } = names.add_prefixes(&watch) else {
+            let Op::Watch(WatchRequest { key, range_end, .. }) = names.add_prefixes(&watch) else {
                 panic!("prefixing keeps the kind of operation");
             };
             assert_eq!((&*key, &*range_end), ("live/x/1/a", expected));

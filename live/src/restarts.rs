@@ -3,7 +3,7 @@
 //! A killed member restarts from the state on its disk, which may be older than the test plan. Until the member has
 //! caught up, it can return data that none of the plan's calls wrote.
 
-use gatehouse_judge::record::{Event, FaultEvent, HistoryEventKind, Outcome};
+use gatehouse_judge::record::{Event, HistoryEventKind, Outcome};
 use std::collections::BTreeMap;
 
 /// Two counts of how often a member has been killed. `killed` is the current count. `caught_up` is the count at the
@@ -33,7 +33,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     for event in events {
         match &mut event.what {
             HistoryEventKind::Fault { what } => {
-                if let Some(killed) = FaultEvent::parse(what).killed_member() {
+                if let Some(killed) = what.borrowed().killed_member() {
                     members.entry(killed).or_default().killed += 1;
                 }
             }
@@ -85,6 +85,7 @@ fn unknown(reason: &str) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gatehouse_judge::record::FaultEvent;
     use gatehouse_judge::record::Op;
 
     #[test]
@@ -97,6 +98,7 @@ mod tests {
             revision: 0,
             count_only: false,
             in_parts: false,
+            options: None,
         };
         let invoke = |call, member, local| HistoryEventKind::Invoke {
             call,

@@ -1,7 +1,9 @@
 //! Translates between cluster revisions and plan revisions. A test plan numbers its revisions as if the store had
 //! started empty and had no other writers.
 
-use gatehouse_judge::record::{CompareTargetValue, Event, HistoryEventKind, Op, Outcome, Reply};
+use gatehouse_judge::record::{
+    CompareTargetValue, Event, HistoryEventKind, Op, Outcome, Reply, WatchRequest,
+};
 
 /// Revision of an empty store.
 const INITIAL_REVISION: i64 = 1;
@@ -33,14 +35,10 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RequestRevisionPurpose
     match op {
         Op::Get { revision, .. }
         | Op::Compact { revision }
-        | Op::Watch {
+        | Op::Watch(WatchRequest {
             start_revision: revision,
             ..
-        }
-        | Op::WatchWith {
-            start_revision: revision,
-            ..
-        } if *revision != 0 => change(RequestRevisionPurpose::Read, revision),
+        }) if *revision != 0 => change(RequestRevisionPurpose::Read, revision),
         Op::Txn {
             compare,
             success,
@@ -48,7 +46,7 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RequestRevisionPurpose
         } => {
             for compare in compare {
                 if let CompareTargetValue::ModRevision(revision)
-                | CompareTargetValue::CreateRevision(revision) = &mut compare.equals
+                | CompareTargetValue::CreateRevision(revision) = &mut compare.operand
                 {
                     change(RequestRevisionPurpose::Compare, revision);
                 }
@@ -156,6 +154,9 @@ impl ClusterToPlanRevisionMap {
             .flat_map(|watched| &mut watched.changes)
         {
             change.revision = self.to_plan(change.revision);
+        }
+        for progress in reply.watched.iter_mut().flat_map(|it| &mut it.progress) {
+            progress.revision = self.to_plan(progress.revision);
         }
         for reply in &mut reply.responses {
             self.convert_reply(reply);

@@ -3,7 +3,7 @@
 
 use super::words::{EtcdctlArgument, as_input_line, go_quoted, shell_quoted};
 use gatehouse_judge::record::{
-    Compare, CompareOperatorKind, CompareTargetValue, GrantKind, NormalisedWatch, Op, PutOptions,
+    Compare, CompareOperatorKind, CompareTargetValue, GrantKind, Op, PutOptions, WatchRequest,
 };
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
@@ -152,9 +152,13 @@ fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<EtcdctlArgument>, Un
         append_texts(words, &texts[..if options.ignore_value { 1 } else { 2 }])
     };
     Ok(match op {
-        _ if let Some(it) = op.as_put() => {
-            put([it.key, it.value], it.prev_kv, it.lease, it.options)
-        }
+        Op::Put {
+            key,
+            value,
+            prev_kv,
+            lease,
+            options,
+        } => put([key, value], *prev_kv, *lease, *options),
         Op::Get {
             key,
             range_end,
@@ -163,6 +167,7 @@ fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<EtcdctlArgument>, Un
             revision,
             count_only: false,
             in_parts: false,
+            options: None,
         } => {
             let consistency = flag_if(*serializable, "--consistency=s");
             let (limit, revision) = (
@@ -190,16 +195,16 @@ fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<EtcdctlArgument>, Un
 }
 
 fn comparison(compare: &Compare) -> Result<String, UnsendableCall> {
-    if !compare.range_end().is_empty() {
+    if !compare.range_end.is_empty() {
         return Err("a comparison of a key range".to_owned());
     }
-    let (relation, operand) = compare.terms();
+    let (relation, operand) = (compare.operator, &compare.operand);
     let (field, value) = match operand {
         CompareTargetValue::Value(value) => ("value", value.to_string()),
         CompareTargetValue::Version(number) => ("version", number.to_string()),
         CompareTargetValue::ModRevision(number) => ("mod", number.to_string()),
         CompareTargetValue::CreateRevision(number) => ("create", number.to_string()),
-        CompareTargetValue::Lease(_) | CompareTargetValue::Condition(_) => {
+        CompareTargetValue::Lease(_) => {
             return Err("a comparison of a lease".to_owned());
         }
     };
@@ -213,8 +218,8 @@ fn comparison(compare: &Compare) -> Result<String, UnsendableCall> {
     Ok(format!("{field}({key}) {relation} {value}"))
 }
 
-fn watch(watch: NormalisedWatch<'_>) -> Result<Vec<EtcdctlArgument>, UnsendableCall> {
-    let (key, range_end, options) = (watch.key, watch.range_end, watch.options);
+fn watch(watch: &WatchRequest) -> Result<Vec<EtcdctlArgument>, UnsendableCall> {
+    let (key, range_end, options) = (&watch.key, &watch.range_end, watch.options);
     if options.no_put || options.no_delete || options.twin || options.twin_behind {
         return Err("a watch with event filters or duplicates".to_owned());
     }

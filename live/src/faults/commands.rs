@@ -160,7 +160,7 @@ impl FaultCommands {
     ) -> Result<(), LiveError> {
         let command =
             (self.commands.get(what)).expect("a supported fault has both of its commands");
-        let links = &format!("n{member}");
+        let links = &*format!("n{member}");
         let fault = match what {
             "kill" => FaultEvent::Kill { member },
             "restart" => FaultEvent::Restart { member },

@@ -221,7 +221,7 @@ impl LocalClusterFaultContext<'_> {
         self.site.choose(member, &mut 0, &mut self.rng)
     }
 
-    fn record(&self, fault: FaultEvent<'_>) {
+    fn record(&self, fault: FaultEvent<&str>) {
         self.site.event(fault.into());
     }
 }

@@ -1,10 +1,10 @@
 //! Plots the delay of each change as a bar, with one plot for each kind of change.
 
 use crate::delay_text::{came_back, details, heading, range};
-use crate::static_page::tag;
+use crate::delays::{ChangeDelay, Delays};
+use crate::static_page::{escaped, tag};
 use crate::time_axis::TimeAxis;
 use gatehouse_judge::abbreviate::abbreviated;
-use gatehouse_judge::delays::{ChangeDelay, Delays};
 use std::cmp::Reverse;
 
 /// Maximum number of bars for one node.
@@ -65,10 +65,7 @@ fn bar(change: &ChangeDelay, axis: &TimeAxis) -> String {
         change.change,
         range(change.kind, change.delay)
     ));
-    let title = title
-        .replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('"', "&quot;");
+    let title = escaped(&title);
     format!(
         "<div class=\"delay\" title=\"{title}\"><div class=\"old\" style=\"width: {old:.2}%\"></div><div class=\"{class}\" style=\"width: {:.2}%\"></div></div>\n",
         end - old

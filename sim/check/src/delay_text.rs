@@ -1,8 +1,8 @@
 //! Describes measured delays in words.
 
+use crate::delays::{ChangeKind, DelayRange, DelaySummary, Delays};
 use crate::output::print_wrapped;
 use gatehouse_judge::abbreviate::abbreviated;
-use gatehouse_judge::delays::{ChangeKind, DelayRange, DelaySummary, Delays};
 use std::io::{self, Write};
 use std::time::Duration;
 

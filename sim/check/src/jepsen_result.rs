@@ -1,9 +1,9 @@
 //! The result of checking a Jepsen history, in the parts that the terminal and the page show.
 
 use crate::delay_text;
+use crate::jepsen::{AuthReport, AuthViolation, JepsenHistory};
 use crate::output::{print_explanation, print_wrapped};
 use gatehouse_judge::abbreviate::abbreviated;
-use gatehouse_judge::jepsen::{AuthReport, AuthViolation, JepsenHistory};
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::Verdict;

@@ -5,13 +5,16 @@
 #![doc(hidden)]
 
 pub mod args;
+mod auth;
 pub mod check;
 pub mod closed_stdout;
 mod delay_plot;
 mod delay_text;
+pub mod delays;
 mod error;
 mod exit_status;
 pub mod file_error;
+pub mod jepsen;
 mod jepsen_result;
 pub mod options;
 pub mod output;

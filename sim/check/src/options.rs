@@ -1,7 +1,7 @@
 //! Command-line options that `gatehouse-check` and `gatehouse-sim` share.
 
+use crate::jepsen::{CheckOptions, DataModel, TimeUnit};
 use clap::ValueEnum;
-use gatehouse_judge::jepsen::{CheckOptions, DataModel, TimeUnit};
 use humantime::format_duration;
 use std::time::Duration;
 

@@ -2,16 +2,16 @@
 
 use crate::check::{AnyHistory, find_histories, is_stdin, names, read_history, read_merged};
 use crate::file_error::with_path;
+use crate::jepsen::JepsenHistory;
 use crate::jepsen_result::JepsenResult;
 use crate::options::{JepsenOptions, OutputFormat};
 use crate::output::json_line;
 use crate::static_page::{self, tag};
-use crate::{CheckError, delay_plot, delay_text, timeline};
-use gatehouse_judge::jepsen::JepsenHistory;
+use crate::{CheckError, delay_plot, delay_text, delays, timeline};
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_judge::{delays, verdict_of};
+use gatehouse_judge::verdict_of;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 

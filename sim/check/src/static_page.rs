@@ -29,8 +29,12 @@ pub fn table<const N: usize>(
 
 /// Returns the element `name` with `text` as its escaped content.
 pub fn tag(name: &str, text: &str) -> String {
-    format!(
-        "<{name}>{}</{name}>",
-        text.replace('&', "&amp;").replace('<', "&lt;")
-    )
+    format!("<{name}>{}</{name}>", escaped(text))
+}
+
+/// Escapes `text` for the content or an attribute of an element.
+pub(crate) fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('"', "&quot;")
 }

@@ -1,9 +1,9 @@
 //! Draws the calls of a counterexample as bars on a common axis.
 
+use crate::jepsen::CallSpan;
 use crate::static_page::tag;
 use crate::time_axis::TimeAxis;
 use gatehouse_judge::abbreviate::abbreviated;
-use gatehouse_judge::jepsen::CallSpan;
 use std::collections::BTreeSet;
 
 pub(crate) const DRAWN_MAX: usize = 40;

@@ -24,7 +24,7 @@
 //! ```
 //!
 //! Any system can be checked once it is described as a [`Model`](linearizability::Model); `examples/lock_service.rs`
-//! does this for locks. [`jepsen`] reads histories recorded by other tools.
+//! does this for locks. The crate `gatehouse-check` reads histories recorded by other tools.
 //!
 //! # Authentication and authorisation
 //!
@@ -35,7 +35,7 @@
 //! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, HistoryEventKind};
 //! use gatehouse_judge::verdict_of;
 //!
-//! let op = Box::new(Op::Put { key: "k".into(), value: "1".into(), prev_kv: false, lease: 0 });
+//! let op = Box::new(Op::put("k", "1"));
 //! let (code, message) = ("PermissionDenied".into(), "etcdserver: permission denied".into());
 //! let events = [
 //!     HistoryEventKind::Invoke { call: 1, client: "alice".into(), member: 1, token: None, op },
@@ -65,8 +65,9 @@ pub mod verdict;
 // Histories: their events, calls and files.
 pub mod record;
 
-// Checks for any system.
-mod generic;
+// Checks for any system, which know nothing of Gatehouse's histories.
+pub mod linearizability;
+pub mod objects;
 
 // The reference model of etcd's behaviour.
 mod model;
@@ -83,16 +84,12 @@ mod rules;
 #[doc(hidden)]
 pub mod search;
 
-// The delays of revocations and grants.
-pub mod delays;
-
 // Coverage points and generated histories.
 #[doc(hidden)]
 pub mod marks;
 #[doc(hidden)]
 pub mod synthetic;
 
-pub use generic::{jepsen, linearizability, objects};
 pub use judgement::{Effort, judge, verdict_of};
 #[doc(hidden)]
 pub use model::{KeyRange, Refusal, has_duplicate_key};

@@ -6,7 +6,8 @@
 
 use super::separation::{Precedence, separate};
 use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
-use gatehouse_clients::plan::{Plan, Race, RaceOrder};
+use gatehouse_clients::plan::{Plan, Race, RaceEvent as Event, RaceOrder};
+use gatehouse_judge::record::CallStage;
 use gatehouse_judge::verdict::VerdictKind;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +75,7 @@ pub fn explore_orders(
     let mut summary = OrderSummary::new(&race, &placement);
     let (mut worst, mut is_complete) = (None, true);
     for round in 0..2 {
-        orders.retain(|order| is_possible_at(order, &placement));
+        orders.retain(|order| order.is_possible_at(placement.members, placement.leader));
         let (mut pending, done) = (orders.iter(), summary.runs);
         let mut add = |run: FinishedRun| {
             let wanted = pending.next().expect("there is one run for each order");
@@ -129,24 +130,12 @@ fn spec(base: &RunSpec, order: &RaceOrder) -> RunSpec {
     }
 }
 
-fn is_possible_at(order: &RaceOrder, placement: &ObservedOrder) -> bool {
-    // The leader publishes one batch before it commits the next. The entries of one batch become visible together.
-    let overtakes = order.has("cC") && order.has("Ca") || order.has("Cc") && order.has("cA");
-    let is_leader = placement.leader.is_some() && placement.members[0] == placement.leader;
-    !(is_leader && overtakes || is_answered_early(order, placement))
-}
-
-/// Whether the member of both steps would have to answer the change before it has applied it.
-fn is_answered_early(order: &RaceOrder, placement: &ObservedOrder) -> bool {
-    placement.members[0] == placement.members[1] && order.has("RA")
-}
-
 impl OrderSummary {
     fn new(race: &Race<'_>, placement: &ObservedOrder) -> OrderSummary {
         let member = placement.members[0];
         let events = race.events().into_iter().map(|event| {
             let (label, stage) = (race.step_of(event).label, event.stage);
-            let at = member.filter(|_| "aA".contains(event.letter()));
+            let at = member.filter(|_| stage == CallStage::Applied);
             let at = at.map(|it| format!(" at n{it}")).unwrap_or_default();
             (event.letter(), format!("\"{label}\" is {stage}{at}"))
         });
@@ -163,17 +152,22 @@ impl OrderSummary {
     pub fn of_etcd(plan: &Plan, runs: &[(ObservedOrder, bool)]) -> Option<OrderSummary> {
         let (race, (placement, _)) = (plan.racing_steps()?, runs.first()?);
         let mut summary = OrderSummary::new(&race, placement);
-        summary.events.retain(|letter, _| !"kK".contains(*letter));
-        let mut seen = BTreeSet::<char>::from_iter("srR".chars());
+        let mut seen = BTreeSet::from([
+            Event::CALL_SENT,
+            Event::CALL_ANSWERED,
+            Event::CHANGE_ANSWERED,
+        ]);
         for (observed, has_passed) in runs.iter().filter(|(it, _)| it.obstacle.is_none()) {
-            seen.extend(observed.order.events().iter().map(|it| it.letter()));
+            seen.extend(observed.order.events());
             summary.add(&observed.order, observed, *has_passed);
         }
         // Some releases write no entry for a login.
-        summary.events.retain(|letter, _| seen.contains(letter));
+        summary
+            .events
+            .retain(|letter, _| seen.iter().any(|it| it.letter() == *letter));
         let possible = race.orders().into_iter();
-        let possible = possible.filter(|it| !is_answered_early(it, placement));
-        for order in possible.map(|it| it.only(|event| seen.contains(&event.letter()))) {
+        let possible = possible.filter(|it| it.is_possible_at(placement.members, None));
+        for order in possible.map(|it| it.only(|event| seen.contains(&event))) {
             (summary.unreached).insert(order, "no delay or stall has led to it".to_owned());
         }
         summary.finish();
@@ -186,14 +180,21 @@ impl OrderSummary {
     /// not wait for an earlier entry. Whether the member does so depends on whether its check sees the change.
     fn further_orders(&self, race: &Race<'_>) -> Vec<RaceOrder> {
         let reached = || self.passed.iter().chain(&self.failed);
-        let without_entry = reached().filter(|it| !it.has("sc") && it.has("kr") && it.has("CA"));
-        let cases = BTreeSet::from_iter(without_entry.map(|it| it.has("Ak")));
-        let mut orders = race.orders_of(|letter| !"ca".contains(letter));
+        let without_entry = reached().filter(|it| {
+            !it.contains(Event::CALL_COMMITTED)
+                && it.contains(Event::CALL_CHECKED)
+                && it.contains(Event::CALL_ANSWERED)
+                && it.contains(Event::CHANGE_APPLIED)
+        });
+        let sees_change = |it: &RaceOrder| it.precedes(Event::CHANGE_APPLIED, Event::CALL_CHECKED);
+        let cases = BTreeSet::from_iter(without_entry.map(sees_change));
+        let mut orders =
+            race.orders_of(|it| ![Event::CALL_COMMITTED, Event::CALL_APPLIED].contains(&it));
         let is_known = |order: &RaceOrder| {
             let tried = self.prevented.keys().chain(self.unreached.keys());
             reached().chain(tried).any(|it| it == order)
         };
-        orders.retain(|it| cases.contains(&it.has("Ak")) && !is_known(it));
+        orders.retain(|it| cases.contains(&sees_change(it)) && !is_known(it));
         orders
     }
 

@@ -265,7 +265,7 @@ impl HtmlReportDataBuilder {
                     member.leads.push((at, *leader, *term));
                 }
             }
-            HistoryEventKind::Fault { what: event } => self.add_fault(at, event),
+            HistoryEventKind::Fault { what: event } => self.add_fault(at, event.borrowed()),
             HistoryEventKind::Healed if self.has_injected_fault => {
                 self.note(at, "everything is healed".to_owned(), Vec::new());
             }
@@ -313,18 +313,14 @@ impl HtmlReportDataBuilder {
         }
     }
 
-    fn add_fault(&mut self, at: u64, description: &str) {
+    fn add_fault(&mut self, at: u64, fault: FaultEvent<&str>) {
         // A killed member cannot report that it lost its leadership, so the loss is recorded here.
-        let killed = FaultEvent::parse(description).killed_member();
+        let killed = fault.killed_member();
         if let Some(member) = killed.and_then(|number| self.member(number)) {
             member.leads.push((at, false, 0));
         }
         self.has_injected_fault = true;
-        self.note(
-            at,
-            description.to_owned(),
-            FaultEvent::parse(description).members(),
-        );
+        self.note(at, fault.to_string(), fault.members());
     }
 
     fn note(&mut self, at: u64, description: String, members: Vec<u64>) {

@@ -180,7 +180,7 @@ fn answer(cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
         Some(Outcome::Ok(reply)) => {
             let is_cancelled = reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
             match cell.state {
-                _ if is_cancelled || !reply.names.is_empty() => Ok(CellAnswer::Denied),
+                _ if is_cancelled || reply.stream_error.is_some() => Ok(CellAnswer::Denied),
                 // `docs/auth.md`: "A watch stream also fails with `Unavailable` if its member catches up by installing a snapshot".
                 State::CaughtUp => Ok(CellAnswer::Unavailable),
                 _ => Err("the stream ended without a reason".to_owned()),

@@ -192,15 +192,7 @@ mod tests {
         let mut events = Vec::new();
         for (at, (start, end, outcome)) in calls.iter().enumerate() {
             let call = at as u64 + 1;
-            let op = Op::Get {
-                key: "k".into(),
-                range_end: String::new().into(),
-                serializable: false,
-                limit: 0,
-                revision: 0,
-                count_only: false,
-                in_parts: false,
-            };
+            let op = Op::get("k", "", 0);
             let invoke = HistoryEventKind::Invoke {
                 call,
                 client: "c".into(),

@@ -188,7 +188,7 @@ impl StepOutcome<'_> {
         }
         // Access to a key does not depend on other calls to keys, except through the keys of a lease.
         let is_plain =
-            |op: &Op| op.is_get() || op.is_watch() || op.as_put().is_some_and(|put| put.lease == 0);
+            |op: &Op| matches!(op, Op::Get { .. } | Op::Watch(_) | Op::Put { lease: 0, .. });
         if matches!(
             self.step.when.expect,
             Some(Denied | InvalidToken | Cancelled)

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::process::Stdio;
 
 /// Directory of the checker's example histories. Half of them are correct, and the other half contain a violation.
-const EXAMPLES: &str = "sim/judge/tests/histories/examples";
+const EXAMPLES: &str = "sim/check/tests/jepsen/examples";
 
 #[test]
 fn check_command_infers_the_data_model_unless_the_model_flag_is_given() {

@@ -377,7 +377,7 @@ fn corrupt_history_exits_2_and_reports_the_error_position() {
         lines.concat()
     };
     let header = String::from_utf8(lines[0].to_vec()).unwrap();
-    let newer = header.replace("\"version\":1", "\"version\":99");
+    let newer = header.replace("\"version\":2", "\"version\":99");
     let damaged: [(&str, Vec<u8>, &str); 10] = [
         ("empty", Vec::new(), ":1:1: the file is empty"),
         (

@@ -282,14 +282,14 @@ macro_rules! latest {
 pub(crate) use latest;
 
 /// Returns the member that has stopped by itself or has failed to start.
-pub(crate) fn failed_member(event: FaultEvent<'_>) -> Option<u64> {
+pub(crate) fn failed_member(event: FaultEvent<&str>) -> Option<u64> {
     match event {
         FaultEvent::DidNotStart { member, .. } => Some(member),
         _ => event.exited_member(),
     }
 }
 
-fn is_power_failure(event: FaultEvent<'_>) -> bool {
+fn is_power_failure(event: FaultEvent<&str>) -> bool {
     matches!(
         event,
         FaultEvent::PowerFailedInCommit { .. } | FaultEvent::PowerFailedBetweenCommits { .. }

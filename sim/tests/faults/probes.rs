@@ -234,7 +234,7 @@ impl Observations {
             .filter(move |it| it.kind == kind && it.link == link)
     }
 
-    pub(crate) fn faults(&self) -> impl Iterator<Item = (i64, FaultEvent<'_>)> {
+    pub(crate) fn faults(&self) -> impl Iterator<Item = (i64, FaultEvent<&str>)> {
         self.events
             .iter()
             .filter_map(|(at, event)| Some((*at, FaultEvent::of(event)?)))

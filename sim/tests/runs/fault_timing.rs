@@ -39,8 +39,8 @@ fault = [
     let events = events.iter().map(|event| &event.what);
     let before_healing = events.take_while(|what| **what != HistoryEventKind::Healed);
     let seen = before_healing.filter_map(|what| match what {
-        HistoryEventKind::Fault { what } => Some(what.as_str()),
-        HistoryEventKind::Proposed { .. } => Some("the put is proposed"),
+        HistoryEventKind::Fault { what } => Some(what.to_string()),
+        HistoryEventKind::Proposed { .. } => Some("the put is proposed".to_owned()),
         _ => None,
     });
     let seen = Vec::from_iter(seen.filter(|it| *it != "resume n3"));

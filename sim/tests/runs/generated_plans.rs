@@ -3,7 +3,7 @@
 use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::fuzz::{self, FuzzProfile};
-use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
+use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome, WatchRequest};
 use gatehouse_sim::plan::{Fault, FaultKind, Plan};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};
@@ -295,10 +295,10 @@ fn generated_calls_have_numbers_outside_their_valid_ranges() {
         negative.extend(match step.op {
             Op::Get { limit: ..0, .. } => Some("limit"),
             Op::Get { revision: ..0, .. } => Some("read"),
-            Op::WatchWith {
+            Op::Watch(WatchRequest {
                 start_revision: ..0,
                 ..
-            } => Some("watch"),
+            }) => Some("watch"),
             Op::HashKvAt { revision: ..0 } => Some("hash"),
             Op::Compact { revision: ..-1 } => Some("compaction"),
             Op::LeaseGrant { ttl: ..-1, .. } => Some("TTL"),

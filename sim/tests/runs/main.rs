@@ -221,7 +221,7 @@ fn cluster_recovers_from_every_kind_of_injected_fault() {
             .events
             .iter()
             .filter_map(|event| match &event.what {
-                HistoryEventKind::Fault { what } => Some(what.as_str()),
+                HistoryEventKind::Fault { what } => Some(what.to_string()),
                 _ => None,
             });
         assert!(
@@ -439,7 +439,7 @@ fn mirror_says_when_it_cannot_catch_up() {
             .events
             .into_iter()
             .filter_map(|event| match event.what {
-                HistoryEventKind::Fault { what } => Some(what),
+                HistoryEventKind::Fault { what } => Some(what.to_string()),
                 _ => None,
             });
         String::from_iter(texts.filter(|text| text.contains("cannot catch up")))

@@ -75,7 +75,7 @@ fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> 
         // The stream goes on.
         Outcome::Ok(reply) => {
             let mut reply = reply.clone();
-            reply.names.clear();
+            reply.stream_error = None;
             if let Some(watched) = &mut reply.watched {
                 (watched.ended, watched.left) = (None, true);
             }

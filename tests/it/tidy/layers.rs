@@ -12,20 +12,24 @@ type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 const JUDGE: &ModuleLayerTable = &[
     ("text", &[]),
     ("support", &[]),
-    ("verdict", &["property", "subjects"]),
     ("property", &[]),
     ("subjects", &[]),
+    ("verdict", &["property", "subjects"]),
     (
         "record",
         &["subjects", "property", "support", "text", "verdict"],
     ),
-    ("generic", &["record", "support", "text", "verdict"]),
+    ("linearizability", &["support", "text", "verdict"]),
+    (
+        "objects",
+        &["linearizability", "support", "text", "verdict"],
+    ),
     ("model", &["record", "text"]),
     ("synthetic", &["model", "record", "support", "text"]),
     (
         "search",
         &[
-            "generic",
+            "linearizability",
             "model",
             "record",
             "support",
@@ -41,13 +45,20 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "facts",
         &[
-            "subjects", "model", "property", "record", "report", "support", "text",
+            "subjects", "model", "property", "record", "report", "support", "text", "verdict",
         ],
     ),
     (
         "rules",
         &[
-            "facts", "subjects", "generic", "model", "property", "record", "report", "text",
+            "facts",
+            "subjects",
+            "linearizability",
+            "model",
+            "property",
+            "record",
+            "report",
+            "text",
             "verdict",
         ],
     ),
@@ -60,7 +71,6 @@ const JUDGE: &ModuleLayerTable = &[
     ),
     ("judgement", &["passes", "record", "report", "verdict"]),
     ("live", &["record", "report"]),
-    ("delays", &["facts", "generic", "model", "record", "text"]),
     ("marks", &["facts", "model", "record", "text"]),
 ];
 
@@ -244,21 +254,24 @@ fn history_checker_modules_import_only_their_allowed_dependencies() {
 }
 
 #[test]
-fn generic_checkers_share_only_an_error_type_with_gatehouse_histories() {
-    let mut found = offenders(&["sim/judge/src/generic"], &["crate::record"], &[]);
-    found.retain(|line| !line.ends_with("::HistoryError;"));
-    assert_none("sim/judge/src/generic must not use `record`", found);
+fn generic_checkers_know_nothing_of_gatehouse_histories() {
+    let found = offenders(
+        &["sim/check/src/auth", "sim/check/src/jepsen"],
+        &["gatehouse_judge::record"],
+        &[],
+    );
+    assert_none("the checkers of other systems must not use `record`", found);
 }
 
-/// A history file is validated while it is read, before it has a timeline.
+/// Only the reader of a history file knows the texts of faults.
 #[test]
-fn history_checker_reads_parsed_faults_from_the_timeline() {
+fn faults_are_parsed_only_where_they_are_read() {
     let found = offenders(
-        &["sim/judge/src"],
-        &["FaultEvent::parse", "FaultEvent::of"],
-        &["sim/judge/src/facts/timeline.rs", "sim/judge/src/record/"],
+        &["sim/judge/src", "sim/src", "sim/clients/src", "live/src"],
+        &["FaultEvent::parse"],
+        &["sim/judge/src/record/fault/"],
     );
-    assert_none("use `Timeline::faults` instead of parsing a fault", found);
+    assert_none("use the fault's fields instead of parsing its text", found);
 }
 
 #[test]

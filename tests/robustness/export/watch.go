@@ -36,9 +36,9 @@ func (e *exporter) addWatch(call *history.Call, replay *model.EtcdReplay) {
 		e.counts["rewritten: watches with a filter or a range that is no prefix"]++
 	}
 	b := watchBuilder{op: op, watch: model.WatchOperation{Request: request}, pending: replay.EventsForWatch(request)}
-	progress := reply.Responses
+	progress := reply.Notifications()
 	for position, change := range reply.Watched.Changes {
-		for ; len(progress) > 0 && progress[0].Count <= int64(position); progress = progress[1:] {
+		for ; len(progress) > 0 && progress[0].EventsBefore <= int64(position); progress = progress[1:] {
 			b.addProgress(progress[0].Revision)
 		}
 		event := e.watchEvent(change)
@@ -56,7 +56,7 @@ func (e *exporter) addWatch(call *history.Call, replay *model.EtcdReplay) {
 	e.report.Watch = append(e.report.Watch, e.splitWatch(b.watch, replay)...)
 	e.counts["exported: watches"]++
 	e.counts["exported: watch events"] += len(reply.Watched.Changes)
-	e.counts["exported: progress notifications"] += len(reply.Responses)
+	e.counts["exported: progress notifications"] += len(reply.Notifications())
 }
 
 // splitWatch splits a watch around each revision that changes one key twice, because the validators take the second change for

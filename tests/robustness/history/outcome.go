@@ -22,10 +22,28 @@ type Reply struct {
 	KVs       []Pair
 	Count     int64
 	Succeeded bool
-	// Responses holds the results of a transaction. For a watch, it holds the progress notifications, each with the number of
+	// Responses holds the results of a transaction. In format version 1, it also holds the progress notifications of a watch, each with the number of
 	// events before it in Count.
 	Responses []Reply
-	Watched   struct{ Changes []Change }
+	Watched   struct {
+		Changes  []Change
+		Progress []Progress
+	}
+}
+
+// Progress is a progress notification of a watch.
+type Progress struct {
+	Revision     int64
+	EventsBefore int64 `json:"events_before"`
+}
+
+// Notifications returns the progress notifications of a watch.
+func (r Reply) Notifications() []Progress {
+	all := r.Watched.Progress
+	for _, earlier := range r.Responses {
+		all = append(all, Progress{earlier.Revision, earlier.Count})
+	}
+	return all
 }
 
 // Pair is one version of a key.

@@ -4,8 +4,8 @@ use super::input::Input;
 use super::jepsen;
 use crate::CheckError;
 use crate::file_error::with_path;
+use crate::jepsen::HistoryFormat;
 use gatehouse_judge::history_file::HistoryError;
-use gatehouse_judge::jepsen::HistoryFormat;
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -1,10 +1,10 @@
 //! Checks histories of other systems that were recorded by Jepsen.
 
+use crate::jepsen::{AuthReport, JepsenHistory};
 use crate::jepsen_result::JepsenResult;
 use crate::options::{JepsenOptions, OutputFormat};
 use crate::output::json_line;
 use crate::{CheckError, ExitStatus};
-use gatehouse_judge::jepsen::{AuthReport, JepsenHistory};
 use gatehouse_judge::verdict::VerdictKind;
 use serde::Serialize;
 use std::io::Write;

@@ -6,12 +6,12 @@ mod jepsen;
 mod native;
 mod real_cluster;
 
+use crate::jepsen::JepsenHistory;
 use crate::options::{JepsenOptions, OutputFormat};
 use crate::{CheckError, ExitStatus};
 pub(crate) use files::names;
 pub use files::{RESULTS_SUFFIX, find_histories};
 use gatehouse_judge::history_file::{HeaderCheck, HistoryError, load_history_from};
-use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{FORMAT, History};
 use gatehouse_judge::verdict::VerdictKind;
 use input::Input;

@@ -1,10 +1,10 @@
 //! Checks histories in Gatehouse's own JSON lines format.
 
 use super::real_cluster;
+use crate::delays::{self, Delays};
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped, run_name};
 use crate::{CheckError, ExitStatus, delay_text};
-use gatehouse_judge::delays::{self, Delays};
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;

@@ -2,12 +2,12 @@
 
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped, run_name};
-use crate::{CheckError, ExitStatus, delay_text};
+use crate::{CheckError, ExitStatus, delay_text, delays};
 use gatehouse_judge::live::RuleSet;
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{Diagnosis, Effort, delays, judge};
+use gatehouse_judge::{Diagnosis, Effort, judge};
 use serde_json::json;
 use std::io::{self, Write};
 use std::path::Path;

@@ -3,7 +3,7 @@
 use crate::command_line::assert_output;
 use crate::{Level, report, thorough};
 use fastrand::Rng;
-use gatehouse_judge::delays::{ChangeKind, DelayRange, measure};
+use gatehouse_check::delays::{ChangeKind, DelayRange, measure};
 use gatehouse_judge::verdict::VerdictKind;
 use std::time::Duration;
 

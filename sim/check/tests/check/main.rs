@@ -12,7 +12,7 @@ mod store;
 mod verdicts;
 mod workload;
 
-use gatehouse_judge::jepsen::{AuthReport, CheckOptions, JepsenHistory, TimeUnit};
+use gatehouse_check::jepsen::{AuthReport, CheckOptions, JepsenHistory, TimeUnit};
 use gatehouse_judge::verdict::Verdict;
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Converts key-value requests from protobuf back to operations. A put or a read gets its longer form only if it uses one
-//! of that form's options.
+//! Converts key-value requests from protobuf back to operations.
 
 pub use super::reply::{grant, text};
 
@@ -17,14 +16,13 @@ pub fn put(request: &pb::PutRequest) -> Op {
         ignore_value: request.ignore_value,
         ignore_lease: request.ignore_lease,
     };
-    Op::PutWith {
+    Op::Put {
         key: text(&request.key),
         value: text(&request.value),
         prev_kv: request.prev_kv,
         lease: request.lease,
         options,
     }
-    .in_shortest_form()
 }
 
 /// Returns the operation that sends `request`.
@@ -71,19 +69,16 @@ fn range(request: &pb::RangeRequest) -> Op {
         min_create_revision: request.min_create_revision,
         max_create_revision: request.max_create_revision,
     };
-    let mut op = Op::GetWith {
+    Op::Get {
         key: text(&request.key),
         range_end: text(&request.range_end),
         serializable: request.serializable,
         limit: request.limit,
         revision: request.revision,
-        options: Box::new(options),
+        count_only: request.count_only,
+        in_parts: false,
+        options: (options != GetOptions::default()).then(|| Box::new(options)),
     }
-    .in_shortest_form();
-    if let Op::Get { count_only, .. } = &mut op {
-        *count_only = request.count_only;
-    }
-    op
 }
 
 fn comparison(compare: &pb::Compare) -> Option<Compare> {
@@ -101,5 +96,10 @@ fn comparison(compare: &pb::Compare) -> Option<Compare> {
         TargetUnion::Lease(lease) => CompareTargetValue::Lease(*lease),
     };
     let (key, range_end) = (text(&compare.key), text(&compare.range_end));
-    Some(Compare::new(key, range_end, relation, operand))
+    Some(Compare {
+        key,
+        range_end,
+        operator: relation,
+        operand,
+    })
 }

@@ -25,9 +25,8 @@ impl CallContext<'_> {
                 return Err(Status::unimplemented("unsupported health probe"));
             }
         };
-        let names = is_healthy.then(|| HealthProbe::HEALTHY.into());
         Ok(Reply {
-            names: names.into_iter().collect(),
+            healthy: is_healthy,
             ..Reply::default()
         })
     }

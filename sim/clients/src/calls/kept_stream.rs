@@ -6,7 +6,7 @@ use super::watch::{ResponseReader, as_rejection, next_create_response};
 use super::{CallContext, CallParams, CallTransport, KeptStream, RecordingClient};
 use futures_util::{FutureExt as _, Stream, stream};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::record::{NormalisedWatch, Reply};
+use gatehouse_judge::record::{Reply, WatchRequest};
 use pb::watch_request::RequestUnion;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -71,13 +71,13 @@ impl RecordingClient {
         transport: CallTransport,
         number: u64,
         call: CallParams<'_>,
-        watch: NormalisedWatch<'_>,
+        watch: &WatchRequest,
     ) -> Result<Reply, Status> {
         let route = (call.member, call.token.map(|it| it.login), transport);
         let (mut kept, channel) = (self.kept_watch_stream.take(), self.channel(call.member));
         let wire = self.call_context(channel, transport, number, call);
         wire.before_arrival().await;
-        let request = watch_request(RequestUnion::CreateRequest(wire.create_request(&watch)));
+        let request = watch_request(RequestUnion::CreateRequest(wire.create_request(watch)));
         kept.take_if(|it| it.route != route || has_ended(&mut it.responses));
         let created = async {
             let mut kept = match kept {
@@ -109,7 +109,7 @@ impl RecordingClient {
         wire.before_response().await;
         let ((created, mut kept), mut unrecorded) = (created?, None);
         let mut responses = ResponseReader::new(&mut kept.responses, &mut unrecorded);
-        let reply = wire.listen(&watch, &created, &mut responses).await;
+        let reply = wire.listen(watch, &created, &mut responses).await;
         let watch_id = created.watch_id;
         let cancel = RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
         let _ = kept.requests.try_send(watch_request(cancel));

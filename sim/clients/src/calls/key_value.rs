@@ -63,13 +63,19 @@ impl CallContext<'_> {
 
 fn txn_op(op: &Op) -> Result<TxnOp, Status> {
     Ok(match op {
-        _ if let Some(put) = op.as_put() => TxnOp::RequestPut(pb::PutRequest {
-            key: bytes(put.key),
-            value: bytes(put.value),
-            prev_kv: put.prev_kv,
-            lease: put.lease,
-            ignore_value: put.options.ignore_value,
-            ignore_lease: put.options.ignore_lease,
+        Op::Put {
+            key,
+            value,
+            prev_kv,
+            lease,
+            options,
+        } => TxnOp::RequestPut(pb::PutRequest {
+            key: bytes(key),
+            value: bytes(value),
+            prev_kv: *prev_kv,
+            lease: *lease,
+            ignore_value: options.ignore_value,
+            ignore_lease: options.ignore_lease,
         }),
         Op::Get {
             key,
@@ -79,21 +85,6 @@ fn txn_op(op: &Op) -> Result<TxnOp, Status> {
             revision,
             count_only,
             in_parts: _,
-        } => TxnOp::RequestRange(pb::RangeRequest {
-            key: bytes(key),
-            range_end: bytes(range_end),
-            serializable: *serializable,
-            limit: *limit,
-            revision: *revision,
-            count_only: *count_only,
-            ..Default::default()
-        }),
-        Op::GetWith {
-            key,
-            range_end,
-            serializable,
-            limit,
-            revision,
             options,
         } => TxnOp::RequestRange(pb::RangeRequest {
             key: bytes(key),
@@ -101,7 +92,11 @@ fn txn_op(op: &Op) -> Result<TxnOp, Status> {
             serializable: *serializable,
             limit: *limit,
             revision: *revision,
-            ..filtered_and_sorted(options)
+            count_only: *count_only,
+            ..options
+                .as_deref()
+                .map(filtered_and_sorted)
+                .unwrap_or_default()
         }),
         Op::Delete {
             key,
@@ -136,7 +131,7 @@ fn branch(ops: &[Op]) -> Result<Vec<pb::RequestOp>, Status> {
 }
 
 fn comparison(compare: &record::Compare) -> pb::Compare {
-    let (relation, operand) = compare.terms();
+    let (relation, operand) = (compare.operator, &compare.operand);
     let result = match relation {
         CompareOperatorKind::Equals => CompareResult::Equal,
         CompareOperatorKind::Differs => CompareResult::NotEqual,
@@ -144,7 +139,6 @@ fn comparison(compare: &record::Compare) -> pb::Compare {
         CompareOperatorKind::Less => CompareResult::Less,
     };
     let (target, operand) = match operand {
-        CompareTargetValue::Condition(_) => unreachable!("conditions do not nest"),
         CompareTargetValue::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
         CompareTargetValue::Value(value) => {
             (CompareTarget::Value, TargetUnion::Value(bytes(value)))
@@ -165,7 +159,7 @@ fn comparison(compare: &record::Compare) -> pb::Compare {
         target: target.into(),
         key: bytes(&compare.key),
         target_union: Some(operand),
-        range_end: bytes(compare.range_end()),
+        range_end: bytes(&compare.range_end),
     }
 }
 

@@ -22,7 +22,7 @@ impl CallContext<'_> {
                     .await?;
                 self.report_status(&response);
                 Ok(Reply {
-                    count: response.raft_applied_index.cast_signed(),
+                    applied_index: response.raft_applied_index.cast_signed(),
                     ..reply::header(response.header.as_ref())
                 })
             }

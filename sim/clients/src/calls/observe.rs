@@ -24,9 +24,8 @@ impl CallContext<'_> {
         if let (CallTransport::Json, Err(status)) = (self.transport, &opened)
             && let (Code::Unavailable, Some(end)) = (status.code(), auth_error(status))
         {
-            let names = vec![end];
             return Ok(Reply {
-                names,
+                stream_error: Some(end),
                 ..Reply::default()
             });
         }
@@ -39,7 +38,7 @@ impl CallContext<'_> {
         self.before_response().await;
         let mut reply = Reply::default();
         let listen = async {
-            let mut record_end = |status: Status| reply.names.extend(auth_error(&status));
+            let mut record_end = |status: Status| reply.stream_error = auth_error(&status);
             while let Ok(Some(leader)) = responses.message().await.map_err(&mut record_end) {
                 reply.kvs.extend(leader.kv.iter().map(reply::pair));
             }

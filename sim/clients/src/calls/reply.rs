@@ -5,8 +5,8 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::mvccpb::event::EventType;
 use gatehouse::pb::mvccpb::{Event, KeyValue};
 use gatehouse_judge::record::{
-    GetOptions, Grant, GrantKind, Op, ReceivedWatchEvent, Reply, ReturnedKeyValue,
-    WatchEventMetadata, WatchResponse,
+    Grant, GrantKind, Op, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchEventMetadata,
+    WatchResponse,
 };
 use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
@@ -44,13 +44,20 @@ pub(super) fn put(response: pb::PutResponse) -> Reply {
 
 pub(super) fn range(op: Option<&Op>, response: &pb::RangeResponse) -> Reply {
     let kvs = response.kvs.iter().map(pair).collect();
-    let leases = response.kvs.iter().map(|kv| kv.lease);
-    let names = match op {
-        Some(Op::GetWith { revision, .. }) => GetOptions::names(*revision, leases, response.more),
-        _ => Vec::new(),
+    let (leases, more) = match op {
+        Some(Op::Get {
+            revision,
+            options: Some(_),
+            ..
+        }) => {
+            let current = response.kvs.iter().filter(|_| *revision == 0);
+            (current.map(|kv| kv.lease).collect(), response.more)
+        }
+        _ => (Vec::new(), false),
     };
     Reply {
-        names,
+        leases,
+        more,
         kvs,
         count: response.count,
         ..header(response.header.as_ref())
@@ -101,7 +108,7 @@ pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse, with_remainin
     };
     Reply {
         ttl: Some(ttl),
-        count: if with_remaining {
+        remaining_ttl: if with_remaining {
             response.ttl.max(0)
         } else {
             0

@@ -59,7 +59,7 @@ impl CallContext<'_> {
             _ if let Some(watch) = op.as_watch() => {
                 self.watch(watch).await.map(|reply| (reply, None))
             }
-            Op::V2 { .. } | Op::V2Extended(_) => self.v2(op).await.map(|reply| (reply, None)),
+            Op::V2 { .. } => self.v2(op).await.map(|reply| (reply, None)),
             Op::Observe { name, for_ms } => {
                 self.observe(name, *for_ms).await.map(|reply| (reply, None))
             }

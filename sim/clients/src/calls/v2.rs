@@ -5,9 +5,7 @@ use super::request::unsupported_op;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatehouse_judge::calls::notes;
-use gatehouse_judge::record::{
-    Grant, GrantKind, Op, Reply, ReturnedKeyValue, V2Ask, V2ExtendedAsk,
-};
+use gatehouse_judge::record::{Grant, GrantKind, Op, Reply, ReturnedKeyValue, V2Ask};
 use gatehouse_judge::text::Text;
 use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
@@ -20,16 +18,15 @@ const FORM: &str = "application/x-www-form-urlencoded";
 
 impl CallContext<'_> {
     pub(super) async fn v2(&self, op: &Op) -> Result<Reply, Status> {
-        let (user, password, http_request) = match op {
-            Op::V2 {
-                user,
-                password,
-                ask,
-            } => (user, password, Some(self.v2_http_request(ask))),
-            Op::V2Extended(call) => (&call.user, &call.password, extended_http_request(&call.ask)),
-            _ => return Err(unsupported_op(op)),
+        let Op::V2 {
+            user,
+            password,
+            ask,
+        } = op
+        else {
+            return Err(unsupported_op(op));
         };
-        let (method, path, body) = http_request.ok_or_else(|| unsupported_op(op))?;
+        let (method, path, body) = self.v2_http_request(ask);
         let is_read = method == Method::GET;
         let mut request = Request::builder()
             .method(method)
@@ -56,16 +53,13 @@ impl CallContext<'_> {
         let user = |name: &Text| format!("auth/users/{name}");
         let role = |name: &Text| format!("auth/roles/{name}");
         let patterns = |pattern: &Text| json!({ "kv": { "read": [pattern], "write": [pattern] } });
+        let get = |path: String| (Method::GET, path, Value::Null);
         let (method, path, body) = match v2_request {
             V2Ask::Put { key, value } => {
                 return (Method::PUT, format!("keys{key}"), format!("value={value}"));
             }
-            V2Ask::Get { key, quorum } => (
-                Method::GET,
-                format!("keys{key}?quorum={quorum}"),
-                Value::Null,
-            ),
-            V2Ask::Watch { key } => (Method::GET, format!("keys{key}?wait=true"), Value::Null),
+            V2Ask::Get { key, quorum } => get(format!("keys{key}?quorum={quorum}")),
+            V2Ask::Watch { key } => get(format!("keys{key}?wait=true")),
             V2Ask::User {
                 name,
                 password,
@@ -114,52 +108,44 @@ impl CallContext<'_> {
             ),
             V2Ask::Enable {} => (Method::PUT, "auth/enable".to_owned(), Value::Null),
             V2Ask::Disable {} => (Method::DELETE, "auth/enable".to_owned(), Value::Null),
+            V2Ask::GetRecursive { key } => get(format!("keys{key}?recursive=true")),
+            V2Ask::WatchRecursive { key } => get(format!("keys{key}?recursive=true&wait=true")),
+            V2Ask::WatchHistory { key } => get(format!("keys{key}?wait=true&waitIndex=1")),
+            V2Ask::Delete { key, recursive } => (
+                Method::DELETE,
+                format!("keys{key}?recursive={recursive}"),
+                Value::Null,
+            ),
+            V2Ask::UserGet { name } => get(format!("auth/users/{name}")),
+            V2Ask::UserList {} => get("auth/users".to_owned()),
+            V2Ask::UserUpdate {
+                name,
+                grant,
+                revoke,
+            } => {
+                let body = json!({ "user": name, "grant": grant, "revoke": revoke });
+                (Method::PUT, format!("auth/users/{name}"), body)
+            }
+            V2Ask::RoleGet { role } => get(format!("auth/roles/{role}")),
+            V2Ask::RoleList {} => get("auth/roles".to_owned()),
+            V2Ask::RoleUpdate {
+                role,
+                grant_read,
+                grant_write,
+                revoke_read,
+                revoke_write,
+            } => {
+                let body = json!({
+                    "role": role,
+                    "permissions": { "kv": { "read": [], "write": [] } },
+                    "grant": { "kv": { "read": grant_read, "write": grant_write } },
+                    "revoke": { "kv": { "read": revoke_read, "write": revoke_write } },
+                });
+                (Method::PUT, format!("auth/roles/{role}"), body)
+            }
         };
         (method, path, body.to_string())
     }
-}
-
-fn extended_http_request(v2_request: &V2ExtendedAsk) -> Option<V2HttpRequest> {
-    let get = |path: String| (Method::GET, path, Value::Null);
-    let (method, path, body) = match v2_request {
-        V2ExtendedAsk::GetRecursive { key } => get(format!("keys{key}?recursive=true")),
-        V2ExtendedAsk::WatchRecursive { key } => get(format!("keys{key}?recursive=true&wait=true")),
-        V2ExtendedAsk::WatchHistory { key } => get(format!("keys{key}?wait=true&waitIndex=1")),
-        V2ExtendedAsk::Delete { key, recursive } => (
-            Method::DELETE,
-            format!("keys{key}?recursive={recursive}"),
-            Value::Null,
-        ),
-        V2ExtendedAsk::UserGet { name } => get(format!("auth/users/{name}")),
-        V2ExtendedAsk::UserList {} => get("auth/users".to_owned()),
-        V2ExtendedAsk::UserUpdate {
-            name,
-            grant,
-            revoke,
-        } => {
-            let body = json!({ "user": name, "grant": grant, "revoke": revoke });
-            (Method::PUT, format!("auth/users/{name}"), body)
-        }
-        V2ExtendedAsk::RoleGet { role } => get(format!("auth/roles/{role}")),
-        V2ExtendedAsk::RoleList {} => get("auth/roles".to_owned()),
-        V2ExtendedAsk::RoleUpdate {
-            role,
-            grant_read,
-            grant_write,
-            revoke_read,
-            revoke_write,
-        } => {
-            let body = json!({
-                "role": role,
-                "permissions": { "kv": { "read": [], "write": [] } },
-                "grant": { "kv": { "read": grant_read, "write": grant_write } },
-                "revoke": { "kv": { "read": revoke_read, "write": revoke_write } },
-            });
-            (Method::PUT, format!("auth/roles/{role}"), body)
-        }
-        _ => return None,
-    };
-    Some((method, path, body.to_string()))
 }
 
 /// Converts an error response of etcd's v2 API to a status. If the response reports a server error, the status leaves

@@ -6,7 +6,7 @@ use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::{
-    HistoryEventKind, NormalisedWatch, Reply, WatchOptions, WatchResponse,
+    HistoryEventKind, Reply, WatchOptions, WatchProgress, WatchRequest, WatchResponse,
 };
 use gatehouse_judge::text::Text;
 use pb::watch_create_request::FilterType;
@@ -29,9 +29,9 @@ const PROGRESS_REQUESTS: u32 = 8;
 impl CallContext<'_> {
     /// Opens one watch on a new stream and collects its events. Once the watch has been created, the call counts as
     /// successful, even if the stream later fails.
-    pub(super) async fn watch(&self, watch: NormalisedWatch<'_>) -> Result<Reply, Status> {
+    pub(super) async fn watch(&self, watch: &WatchRequest) -> Result<Reply, Status> {
         let (options, is_etcd) = (watch.options, self.environment.is_simulated_etcd());
-        let create = self.create_request(&watch);
+        let create = self.create_request(watch);
         let listening = Duration::from_millis(watch.for_ms);
         // The stream is cancelled only when both of its directions are dropped, so the requests end with this call.
         let (_is_open, closed) = oneshot::channel::<()>();
@@ -53,18 +53,18 @@ impl CallContext<'_> {
         let (created, mut stream) = self.await_response(opened).await?;
         let mut responses = ResponseReader::new(&mut stream, &mut recorded);
         self.before_response().await;
-        self.listen(&watch, &created, &mut responses).await
+        self.listen(watch, &created, &mut responses).await
     }
 
-    pub(super) fn create_request(&self, watch: &NormalisedWatch<'_>) -> pb::WatchCreateRequest {
+    pub(super) fn create_request(&self, watch: &WatchRequest) -> pb::WatchCreateRequest {
         let (options, is_etcd) = (watch.options, self.environment.is_simulated_etcd());
         let filters = [
             options.no_put.then_some(FilterType::Noput),
             options.no_delete.then_some(FilterType::Nodelete),
         ];
         pb::WatchCreateRequest {
-            key: bytes(watch.key),
-            range_end: bytes(watch.range_end),
+            key: bytes(&watch.key),
+            range_end: bytes(&watch.range_end),
             start_revision: watch.start_revision,
             prev_kv: options.prev_kv,
             progress_notify: is_etcd && options.progress,
@@ -77,7 +77,7 @@ impl CallContext<'_> {
     /// Collects the events of the watch whose creation the member has answered with `created`.
     pub(super) async fn listen(
         &self,
-        watch: &NormalisedWatch<'_>,
+        watch: &WatchRequest,
         created: &pb::WatchResponse,
         responses: &mut ResponseReader<'_>,
     ) -> Result<Reply, Status> {
@@ -226,7 +226,7 @@ async fn collect_events(
                     Some(cause) => {
                         watched.ended = Some(format!("etcdserver: {}", cause.text()).into())
                     }
-                    None => reply.names.extend(auth_error(&status)),
+                    None => reply.stream_error = auth_error(&status),
                 }
                 return;
             }
@@ -236,10 +236,9 @@ async fn collect_events(
         }
         let is_periodic = options.progress && response.events.is_empty() && !response.canceled;
         if response.watch_id == STREAM_WIDE_WATCH_ID || is_periodic {
-            reply.responses.push(Reply {
-                count: i64::try_from(watched.changes.len())
-                    .expect("the number of watch events fits in i64"),
-                ..reply::header(response.header.as_ref())
+            watched.progress.push(WatchProgress {
+                revision: reply::header(response.header.as_ref()).revision,
+                events_before: watched.changes.len(),
             });
         }
         for event in &response.events {

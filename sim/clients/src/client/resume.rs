@@ -11,9 +11,9 @@ pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
     };
     let changes = &reply.watched.as_ref()?.changes;
     let progress = reply
-        .responses
+        .progress()
         .last()
-        .filter(|progress| usize::try_from(progress.count) == Ok(changes.len()));
+        .filter(|it| it.events_before == changes.len());
     let last = progress
         .map(|progress| progress.revision)
         .or(changes.last().map(|change| change.revision));
@@ -28,6 +28,7 @@ pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
 mod tests {
     use super::*;
     use gatehouse_judge::record::{ReceivedWatchEvent, Reply, WatchCallResult};
+    use gatehouse_judge::record::{WatchProgress, WatchRequest};
 
     #[test]
     fn watch_resumes_after_the_last_event_or_progress_notification() {
@@ -40,26 +41,27 @@ mod tests {
             (3, &[4, 7], Some((5, 1)), 8),
         ];
         for (start_revision, events, progress, expected) in rows {
-            let op = Op::Watch {
+            let op = Op::Watch(WatchRequest {
                 key: "k".into(),
                 range_end: "".into(),
                 start_revision,
                 for_ms: 1,
-            };
+                options: Default::default(),
+            });
             let changes = events.iter().map(|revision| ReceivedWatchEvent {
                 revision: *revision,
                 ..ReceivedWatchEvent::default()
             });
-            let progress = progress.map(|(revision, count)| Reply {
+            let progress = progress.map(|(revision, events_before)| WatchProgress {
                 revision,
-                count,
-                ..Reply::default()
+                events_before,
             });
             let reply = Reply {
                 revision: 10,
-                responses: progress.into_iter().collect(),
+
                 watched: Some(Box::new(WatchCallResult {
                     changes: changes.collect(),
+                    progress: progress.into_iter().collect(),
                     ..WatchCallResult::default()
                 })),
                 ..Reply::default()

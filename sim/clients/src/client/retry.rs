@@ -63,7 +63,7 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::HashKv {}
         | Op::HashKvAt { .. } => true,
         Op::V2 { ask, .. } => ask.is_read(),
-        Op::V2Extended(call) => call.ask.is_read(),
+
         _ => op.is_get() || op.is_watch(),
     }
 }
@@ -74,12 +74,7 @@ mod tests {
 
     #[test]
     fn calls_are_retried_only_when_a_retry_is_safe() {
-        let put = Op::Put {
-            key: "k".into(),
-            value: "v".into(),
-            prev_kv: false,
-            lease: 0,
-        };
+        let put = Op::put("k", "v");
         let login = Op::Login {
             user: "u".into(),
             password: "p".into(),

@@ -1,7 +1,7 @@
 //! Fills in the revisions that a step leaves to its client.
 
 use crate::plan::RelativeRevision;
-use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::record::{Op, Outcome, WatchRequest};
 
 /// The revisions to which a [`RelativeRevision`] refers.
 #[derive(Default)]
@@ -34,12 +34,8 @@ impl SeenRevisions {
 pub(super) fn with_revision(op: &Op, new: i64) -> Op {
     let mut op = op.clone();
     match &mut op {
-        Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. } => {
-            *start_revision = new
-        }
-        Op::Compact { revision } | Op::Get { revision, .. } | Op::GetWith { revision, .. } => {
-            *revision = new
-        }
+        Op::Watch(WatchRequest { start_revision, .. }) => *start_revision = new,
+        Op::Compact { revision } | Op::Get { revision, .. } => *revision = new,
         Op::HashKv {} | Op::HashKvAt { .. } => op = Op::HashKvAt { revision: new },
         Op::Txn {
             success, failure, ..

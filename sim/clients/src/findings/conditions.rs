@@ -45,10 +45,10 @@ impl RunConditions {
         for event in &history.events {
             match &event.what {
                 HistoryEventKind::Fault { what } => {
-                    let is_restart = matches!(FaultEvent::parse(what), FaultEvent::Restart { .. });
+                    let is_restart = matches!(what.borrowed(), FaultEvent::Restart { .. });
                     met.extend(is_restart.then_some(RunCondition::Restart));
                     met.insert(RunCondition::Fault);
-                    let survivor = FaultEvent::parse(what).survivor();
+                    let survivor = what.borrowed().survivor();
                     met.extend(survivor.map(|_| RunCondition::ForcedNewCluster));
                 }
                 HistoryEventKind::Annotations { annotations } => {

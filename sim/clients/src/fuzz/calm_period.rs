@@ -3,7 +3,7 @@
 
 use crate::plan::{ClientSpec, FaultKind, Plan, TIME_MS_MAX, TIMEOUT_MS};
 use crate::rng::Rng;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// Share of the waiters that outlast the faults. The others keep their timeouts, and test the cleanup of their keys.
 const PATIENT_SHARE: f64 = 0.5;
@@ -41,9 +41,7 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
             .take_while(|step| step.when.label.is_none());
         for (later_steps, step) in steps.enumerate() {
             match &mut step.op {
-                Op::Watch { for_ms, .. }
-                | Op::WatchWith { for_ms, .. }
-                | Op::Observe { for_ms, .. } => {
+                Op::Watch(WatchRequest { for_ms, .. }) | Op::Observe { for_ms, .. } => {
                     let least_ms = if later_steps == 0 && step.when.repeat.is_none() {
                         end_ms
                     } else {

@@ -153,7 +153,7 @@ pub fn remove_range_stream(plan: &mut Plan) {
 pub(super) fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
     match &step.op {
         Op::RoleAdd { role } if role.starts_with("gatehouse:") => Some("maintenance roles"),
-        Op::V2 { .. } | Op::V2Extended(_) => Some("the v2 API"),
+        Op::V2 { .. } => Some("the v2 API"),
         // The checks of etcd do not model its downgrades.
         Op::Downgrade {} => Some("Downgrade"),
         // The simulated clients would send these over their gRPC connection, on which etcd serves nothing else.

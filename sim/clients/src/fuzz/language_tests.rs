@@ -66,11 +66,14 @@ fn variants<T: DeserializeOwned>(tag: &str) -> Vec<String> {
 
 fn language() -> Words {
     let windows = DelayWindow::names().map(|name| format!("window.name.{name}"));
+    let mut calls = variants::<Op>("do");
+    // Plans may use synonyms such as `put-with`, which are never written.
+    calls.retain(|word| !word.contains("-with") && !word.contains("v2-extended"));
     let words = [
-        variants::<Op>("do"),
-        fields::<PutOptions>("put-with.options"),
-        fields::<GetOptions>("get-with.options"),
-        fields::<WatchOptions>("watch-with.options"),
+        calls,
+        fields::<PutOptions>("put.options"),
+        fields::<GetOptions>("get.options"),
+        fields::<WatchOptions>("watch.options"),
         expected::<HealthProbe>("health.probe", json!("?")),
         fields::<StepOptions>("step"),
         fields::<ExternalJwt>("step.issue"),

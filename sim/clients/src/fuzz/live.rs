@@ -1,7 +1,7 @@
 //! Adapts test plans to real clusters, which can be observed only through client responses.
 
 use crate::plan::{ClusterSpec, Plan, PlanStep, RunExpectations, SimpleTokenConfig};
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 use std::ops::RangeInclusive;
 
 /// The lease IDs that a plan may use on a real cluster. Each has a single hexadecimal digit, to preserve the order of
@@ -32,7 +32,7 @@ pub enum SharedOrDisposableCluster {
 ///
 /// Watches and lease, lock, election and maintenance calls are kept if both of these hold:
 ///
-/// - [`gatehouse_judge::live::check`] can verify them;
+/// - [`gatehouse_judge::live`] can verify them;
 /// - they are safe on the kind of cluster, shared or disposable, that `cluster_use` names.
 ///
 /// The stricter function [`for_real_members`] always removes these calls.
@@ -101,12 +101,11 @@ pub(super) fn supported_steps(
     let is_disposable = cluster_use == SharedOrDisposableCluster::Disposable;
     move |step| match &step.op {
         // A plan's revision 1 maps to the cluster's last revision before the plan started, which other clients wrote.
-        Op::Watch { start_revision, .. } => *start_revision != 1 && !step.when.resume,
-        Op::WatchWith {
+        Op::Watch(WatchRequest {
             start_revision,
             options,
             ..
-        } => {
+        }) => {
             let has_extras = options.progress || options.twin || options.twin_behind;
             *start_revision != 1 && !step.when.resume && !has_extras
         }
@@ -220,7 +219,6 @@ fn make_checkable(op: &mut Op) -> bool {
         | Op::Compact { .. }
         | Op::Watch { .. }
         | Op::V2 { .. }
-        | Op::V2Extended(_)
         | Op::MemberAdd { .. }
         | Op::MemberPromote { .. }
         | Op::MemberUpdate { .. }

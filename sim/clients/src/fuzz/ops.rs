@@ -1,6 +1,6 @@
 //! Constructors for the calls that several generators use. None of them uses an RNG.
 
-use gatehouse_judge::record::{Grant, GrantKind, Op, WatchOptions};
+use gatehouse_judge::record::{Grant, GrantKind, Op, WatchOptions, WatchRequest};
 
 /// Returns the placeholder by which plans refer to one of `user`'s passwords, such as `alice-1`. `number` selects the
 /// password. Password 1 is the one with which the user is created.
@@ -18,29 +18,15 @@ pub(super) fn login_as(user: &str) -> Op {
 
 /// Returns a put of one key without a lease or options.
 pub(super) fn plain_put(key: &str, value: &str) -> Op {
-    Op::Put {
-        key: key.into(),
-        value: value.into(),
-        prev_kv: false,
-        lease: 0,
-    }
+    Op::put(key, value)
 }
 
 pub(super) fn leased_put(key: &str, lease: i64) -> Op {
-    Op::Put {
-        key: key.into(),
-        value: format!("lease-{lease}").into(),
-        prev_kv: false,
-        lease,
-    }
+    Op::leased_put(key, format!("lease-{lease}"), lease)
 }
 
 pub(super) fn plain_delete(key: &str) -> Op {
-    Op::Delete {
-        key: key.into(),
-        range_end: "".into(),
-        prev_kv: false,
-    }
+    Op::delete(key, "")
 }
 
 pub(super) fn serializable_get(key: &str) -> Op {
@@ -52,6 +38,7 @@ pub(super) fn serializable_get(key: &str) -> Op {
         revision: 0,
         count_only: false,
         in_parts: false,
+        options: None,
     }
 }
 
@@ -70,6 +57,7 @@ pub(super) fn range_get(key: &str, range_end: &str, revision: i64) -> Op {
         revision,
         count_only: false,
         in_parts: false,
+        options: None,
     }
 }
 
@@ -84,7 +72,7 @@ pub(super) fn plain_txn(ops: Vec<Op>) -> Op {
 
 /// Returns a watch on all keys. The watch also requests progress notifications.
 pub(super) fn watch_with_progress(for_ms: u64) -> Op {
-    Op::WatchWith {
+    Op::Watch(WatchRequest {
         key: "\0".into(),
         range_end: "\0".into(),
         start_revision: 0,
@@ -93,7 +81,7 @@ pub(super) fn watch_with_progress(for_ms: u64) -> Op {
             progress: true,
             ..WatchOptions::default()
         },
-    }
+    })
 }
 
 /// Returns a call that creates `user` with the initial password.

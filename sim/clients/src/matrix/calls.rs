@@ -139,9 +139,9 @@ pub static CALLS: [MatrixCall; 69] = [
     call("downgrade",                "Downgrade",            Read,  "do='downgrade'", ""),
     call("v2-get",                   V2_KEYS,                Read,  "do='v2',ask={get={key='/a/k'}}", ""),
     call("v2-put",                   V2_KEYS,                Write, "do='v2',ask={put={key='/a/k',value='#'}}", ""),
-    call("v2-delete",                V2_KEYS,                Write, "do='v2-extended',ask={delete={key='/a/#'}}", KEY),
-    call("v2-watch",                 V2_KEYS,                Waiter("do='put',key='a/2',value='3'"), "do='v2-extended',ask={watch-history={key='/a/#'}}", KEY),
-    call("v2-user-get",              V2_AUTH,                Read,  "do='v2-extended',ask={user-get={name='root'}}", ""),
+    call("v2-delete",                V2_KEYS,                Write, "do='v2',ask={delete={key='/a/#'}}", KEY),
+    call("v2-watch",                 V2_KEYS,                Waiter("do='put',key='a/2',value='3'"), "do='v2',ask={watch-history={key='/a/#'}}", KEY),
+    call("v2-user-get",              V2_AUTH,                Read,  "do='v2',ask={user-get={name='root'}}", ""),
     call("v2-user-add",              V2_AUTH,                Write, "do='v2',ask={user={name='u#',password='u-1'}}", ""),
     call("v2-grant",                 V2_AUTH,                Write, "do='v2',ask={grant={name='u#',role='root'}}", USER),
 ];

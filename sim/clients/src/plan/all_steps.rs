@@ -54,15 +54,7 @@ impl Plan {
             count += 1;
             (step.when.issue, step.when.resume) = (None, false);
             (step.when.at_revision, step.when.unread_ms) = (None, None);
-            step.op = Op::Get {
-                key: "a".into(),
-                range_end: "".into(),
-                serializable: false,
-                limit: 0,
-                revision: 0,
-                count_only: false,
-                in_parts: false,
-            };
+            step.op = Op::get("a", "", 0);
             step.when.label.is_some()
         };
         self.setup.retain_mut(&mut keep);

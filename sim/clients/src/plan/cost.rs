@@ -42,7 +42,7 @@ impl NetworkAndDiskLoadEstimate {
     /// `kept_bytes` is the size of the value that a put with `ignore_value` stores again.
     fn of(op: &Op, kept_bytes: usize) -> NetworkAndDiskLoadEstimate {
         let bytes = match op {
-            Op::PutWith { key, options, .. } if options.ignore_value => key.len() + kept_bytes,
+            Op::Put { key, options, .. } if options.ignore_value => key.len() + kept_bytes,
             Op::Txn {
                 success, failure, ..
             } => {
@@ -277,7 +277,7 @@ impl Plan {
 /// Returns the size of the key and the value that `op` names, if it writes one.
 fn written_bytes(op: &Op) -> usize {
     match op {
-        _ if let Some(put) = op.as_put() => put.key.len() + put.value.len(),
+        Op::Put { key, value, .. } => key.len() + value.len(),
         Op::Campaign { name, value, .. } | Op::Proclaim { name, value, .. } => {
             name.len() + value.len()
         }
@@ -310,9 +310,8 @@ fn has_known_cost(op: &Op) -> bool {
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).all(has_known_cost),
-        Op::Put { .. }
-        | Op::Get { .. }
-        | Op::Delete { .. }
+        Op::Put { .. } | Op::Get { .. } => !op.has_options(),
+        Op::Delete { .. }
         | Op::LeaseGrant { .. }
         | Op::LeaseRevoke { .. }
         | Op::Compact { .. }

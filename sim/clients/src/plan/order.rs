@@ -15,18 +15,29 @@ pub struct RaceEvent {
     pub stage: CallStage,
 }
 
+#[expect(missing_docs, reason = "the names describe the events")]
 impl RaceEvent {
+    pub const CALL_SENT: RaceEvent = RaceEvent::of_call(CallStage::Sent);
+    pub const CALL_CHECKED: RaceEvent = RaceEvent::of_call(CallStage::Checked);
+    pub const CALL_COMMITTED: RaceEvent = RaceEvent::of_call(CallStage::Committed);
+    pub const CALL_APPLIED: RaceEvent = RaceEvent::of_call(CallStage::Applied);
+    pub const CALL_ANSWERED: RaceEvent = RaceEvent::of_call(CallStage::Answered);
+    pub const CHANGE_CHECKED: RaceEvent = RaceEvent::of_change(CallStage::Checked);
+    pub const CHANGE_COMMITTED: RaceEvent = RaceEvent::of_change(CallStage::Committed);
+    pub const CHANGE_APPLIED: RaceEvent = RaceEvent::of_change(CallStage::Applied);
+    pub const CHANGE_ANSWERED: RaceEvent = RaceEvent::of_change(CallStage::Answered);
+
     /// All events. The change has no `Sent`, because a member sees nothing of it before its other events.
     const ALL: [(char, RaceEvent); 9] = [
-        ('s', RaceEvent::of_call(CallStage::Sent)),
-        ('k', RaceEvent::of_call(CallStage::Checked)),
-        ('c', RaceEvent::of_call(CallStage::Committed)),
-        ('a', RaceEvent::of_call(CallStage::Applied)),
-        ('r', RaceEvent::of_call(CallStage::Answered)),
-        ('K', RaceEvent::of_change(CallStage::Checked)),
-        ('C', RaceEvent::of_change(CallStage::Committed)),
-        ('A', RaceEvent::of_change(CallStage::Applied)),
-        ('R', RaceEvent::of_change(CallStage::Answered)),
+        ('s', RaceEvent::CALL_SENT),
+        ('k', RaceEvent::CALL_CHECKED),
+        ('c', RaceEvent::CALL_COMMITTED),
+        ('a', RaceEvent::CALL_APPLIED),
+        ('r', RaceEvent::CALL_ANSWERED),
+        ('K', RaceEvent::CHANGE_CHECKED),
+        ('C', RaceEvent::CHANGE_COMMITTED),
+        ('A', RaceEvent::CHANGE_APPLIED),
+        ('R', RaceEvent::CHANGE_ANSWERED),
     ];
 
     /// Returns that stage of the call.
@@ -71,11 +82,9 @@ impl RaceOrder {
         rest.any(|it| *it == second)
     }
 
-    /// Like [`RaceOrder::precedes`], for two letters such as `"kC"`.
-    pub fn has(&self, pair: &str) -> bool {
-        let mut events = pair.chars().map(RaceEvent::named);
-        let pair = events.next().flatten().zip(events.next().flatten());
-        pair.is_some_and(|(first, second)| self.precedes(first, second))
+    /// Whether the event occurs.
+    pub fn contains(&self, event: RaceEvent) -> bool {
+        self.0.contains(&event)
     }
 
     /// Returns the order of only the events that are `kept`.

@@ -1,4 +1,4 @@
-//! The two steps of a plan's `[race]`, and the orders of their events that causality and the plan's waits allow.
+//! The two steps of a plan's `[race]`, and the orders of their events that are possible.
 
 use super::{ClientSpec, Plan, PlanStep, RaceEvent, RaceOrder};
 use gatehouse_judge::operations::{self, is_auth_change};
@@ -45,10 +45,25 @@ pub struct Race<'p> {
     pub change_needs: Dependency,
 }
 
+impl RaceOrder {
+    /// Whether an order that [a race allows](Race::allows) can occur if its call and its change go to `members`.
+    pub fn is_possible_at(&self, members: [Option<u64>; 2], leader: Option<u64>) -> bool {
+        // The leader publishes one batch before it commits the next. The entries of one batch become visible together.
+        let overtakes = self.precedes(RaceEvent::CALL_COMMITTED, RaceEvent::CHANGE_COMMITTED)
+            && self.precedes(RaceEvent::CHANGE_COMMITTED, RaceEvent::CALL_APPLIED)
+            || self.precedes(RaceEvent::CHANGE_COMMITTED, RaceEvent::CALL_COMMITTED)
+                && self.precedes(RaceEvent::CALL_COMMITTED, RaceEvent::CHANGE_APPLIED);
+        // A member answers the change only after it has applied it.
+        let is_early = members[0] == members[1]
+            && self.precedes(RaceEvent::CHANGE_ANSWERED, RaceEvent::CHANGE_APPLIED);
+        !(leader.is_some() && members[0] == leader && overtakes || is_early)
+    }
+}
+
 fn is_read(op: &Op) -> bool {
     match op {
         Op::V2 { ask, .. } => ask.is_read(),
-        Op::V2Extended(call) => call.ask.is_read(),
+
         _ => operations::is_read(op),
     }
 }
@@ -154,9 +169,9 @@ impl<'p> Race<'p> {
     }
 
     /// Like [`Race::orders`], if only the events that are `kept` happen.
-    pub fn orders_of(&self, kept: impl Fn(char) -> bool) -> Vec<RaceOrder> {
+    pub fn orders_of(&self, kept: impl Fn(RaceEvent) -> bool) -> Vec<RaceOrder> {
         let mut events = self.events();
-        events.retain(|it| kept(it.letter()));
+        events.retain(|it| kept(*it));
         let mut prefixes = vec![Vec::new()];
         for _ in &events {
             let extensions = |prefix: &Vec<RaceEvent>| {
@@ -169,7 +184,24 @@ impl<'p> Race<'p> {
         }
         let orders = prefixes.into_iter().map(RaceOrder::from_iter);
         // A member applies entries in the order of the log.
-        orders.filter(|it| it.has("cC") == it.has("aA")).collect()
+        orders
+            .filter(|it| {
+                it.precedes(RaceEvent::CALL_COMMITTED, RaceEvent::CHANGE_COMMITTED)
+                    == it.precedes(RaceEvent::CALL_APPLIED, RaceEvent::CHANGE_APPLIED)
+            })
+            .collect()
+    }
+
+    /// Whether `order` is possible at some members. A call can be answered without a check or a log entry.
+    pub fn allows(&self, order: &RaceOrder) -> bool {
+        let happens = |event: RaceEvent| match event.stage {
+            CallStage::Checked => order.contains(event),
+            CallStage::Committed | CallStage::Applied => [CallStage::Committed, CallStage::Applied]
+                .into_iter()
+                .any(|stage| order.contains(RaceEvent { stage, ..event })),
+            _ => true,
+        };
+        self.orders_of(happens).contains(order)
     }
 
     fn causes(&self, first: RaceEvent, second: RaceEvent) -> bool {

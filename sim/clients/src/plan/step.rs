@@ -285,7 +285,7 @@ impl PlanStep {
     pub(crate) fn has_json_form(&self) -> bool {
         !matches!(
             self.op,
-            Op::Get { in_parts: true, .. } | Op::Health { .. } | Op::V2 { .. } | Op::V2Extended(_)
+            Op::Get { in_parts: true, .. } | Op::Health { .. } | Op::V2 { .. }
         )
     }
 

@@ -225,12 +225,7 @@ fn simplify_steps(plan: &Plan) -> Vec<Plan> {
 /// operation without its options. For a transaction, these are parts of the transaction.
 fn simpler_ops(op: &Op) -> Vec<Op> {
     match op {
-        Op::Put { key, value, .. } => vec![Op::Put {
-            key: key.clone(),
-            value: value.clone(),
-            prev_kv: false,
-            lease: 0,
-        }],
+        Op::Put { key, value, .. } => vec![Op::put(key.clone(), value.clone())],
         Op::Get {
             key,
             range_end,
@@ -244,6 +239,7 @@ fn simpler_ops(op: &Op) -> Vec<Op> {
             revision: 0,
             count_only: false,
             in_parts: false,
+            options: None,
         }],
         Op::Txn {
             compare,

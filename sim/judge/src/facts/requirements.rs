@@ -4,7 +4,7 @@
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::calls::Call;
 use crate::record::operations::{KeyAccess, key_accesses};
-use crate::record::{GrantKind, Op, place_key, words};
+use crate::record::{GrantKind, Op, WatchRequest, place_key, words};
 use crate::report::causes::{self, DetailedCause, ViolationCause};
 use crate::text::Text;
 use std::fmt;
@@ -63,11 +63,9 @@ impl CallAuthorisationCategory {
             | Op::MoveLeader { .. } => {
                 CallAuthorisationCategory::Administration(causes::MAINTENANCE)
             }
-            Op::Login { .. }
-            | Op::AuthStatus {}
-            | Op::Health { .. }
-            | Op::V2 { .. }
-            | Op::V2Extended(_) => CallAuthorisationCategory::Unauthenticated,
+            Op::Login { .. } | Op::AuthStatus {} | Op::Health { .. } | Op::V2 { .. } => {
+                CallAuthorisationCategory::Unauthenticated
+            }
             _ => CallAuthorisationCategory::Auth,
         }
     }
@@ -275,8 +273,7 @@ impl RequiredPermissionList<'_, '_> {
 
     fn add_watch_or_lease(&mut self, op: &Op) {
         match op {
-            _ if let Some(watch) = op.as_watch() => {
-                let (key, range_end) = (watch.key, watch.range_end);
+            Op::Watch(WatchRequest { key, range_end, .. }) => {
                 if KeyRange::new(key, range_end).is_open() {
                     self.add(causes::WATCH_PERMISSION, READ, key, "");
                     self.add(causes::WATCH_OPEN_ENDED, READ, key, range_end);

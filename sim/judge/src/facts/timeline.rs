@@ -24,7 +24,7 @@ pub(crate) struct Timeline<'h> {
     /// The calls, by number.
     pub(crate) calls: BTreeMap<u64, Call<'h>>,
     /// The faults, by the index of their event.
-    pub(crate) faults: BTreeMap<usize, FaultEvent<'h>>,
+    pub(crate) faults: BTreeMap<usize, FaultEvent<&'h str>>,
     pub(crate) clocks: MemberClocks,
     /// Time at which the simulator healed all faults.
     pub(crate) healed_us: Option<u64>,
@@ -69,7 +69,7 @@ impl<'h> Timeline<'h> {
         for (at, what) in events(history) {
             use HistoryEventKind as E;
             match *what {
-                E::Fault { ref what } => _ = it.faults.insert(at.event, FaultEvent::parse(what)),
+                E::Fault { ref what } => _ = it.faults.insert(at.event, what.borrowed()),
                 E::Healed => _ = it.healed_us.get_or_insert(at.at_us),
                 E::Started { member, .. } => it.starts.push((at, member)),
                 E::Installed(ref to) => it.installations.push((at.event, to.member)),

@@ -246,7 +246,7 @@ impl<'h> CoverageCounter<'h> {
         ]
     }
 
-    pub(super) fn fault(&mut self, fault: FaultEvent<'_>) {
+    pub(super) fn fault(&mut self, fault: FaultEvent<&str>) {
         self.down.extend(fault.killed_member());
         match fault {
             FaultEvent::TailRemoved { .. } => self.hit(CoveragePoint::ConflictingTailRemoved),
@@ -400,7 +400,7 @@ impl<'h> CoverageCounter<'h> {
 /// Whether the call is a write. A write changes keys, leases, the cluster's membership, alarms or the auth state.
 fn is_write(op: &Op) -> bool {
     match op {
-        _ if op.is_put() => true,
+        _ if matches!(op, Op::Put { .. }) => true,
         Op::Delete { .. }
         | Op::LeaseGrant { .. }
         | Op::LeaseRevoke { .. }
@@ -437,7 +437,6 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::HashKv {}
             | Op::HashKvAt { .. }
             | Op::V2 { .. }
-            | Op::V2Extended(_)
     );
     !is_write(op) && !op.is_watch() && !is_other
 }

@@ -7,7 +7,7 @@ use crate::model::Refusal;
 use crate::record::{
     ClusterJwtSettings, EntryAppliedEvent, Event, FORMAT_VERSION, Grant, GrantKind, Header,
     History, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome, RefreshedOrExpiredToken,
-    Reply, SnapshotInstalledEvent, WatchCallResult,
+    Reply, SnapshotInstalledEvent, WatchCallResult, WatchRequest,
 };
 
 /// Builds a history for the tests of coverage counting. Each event is one millisecond after the previous event. While
@@ -190,24 +190,11 @@ fn revoke() -> Op {
 }
 
 fn put() -> Op {
-    Op::Put {
-        key: "a1".into(),
-        value: "v".into(),
-        prev_kv: false,
-        lease: 0,
-    }
+    Op::put("a1", "v")
 }
 
 fn get() -> Op {
-    Op::Get {
-        key: "a1".into(),
-        range_end: "".into(),
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    }
+    Op::get("a1", "", 0)
 }
 
 fn ok() -> Outcome {
@@ -458,12 +445,13 @@ fn coverage_counts_lease_expiries_by_outcome() {
 fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
     let mut script = CoverageHistoryBuilder::with_auth();
     for ended in [Some("etcdserver: permission denied".into()), None] {
-        let watch = Op::Watch {
+        let watch = Op::Watch(WatchRequest {
             key: "a".into(),
             range_end: "".into(),
             start_revision: 0,
             for_ms: 10,
-        };
+            options: Default::default(),
+        });
         let call = script.send(1, None, watch);
         let watched = WatchCallResult {
             ended,

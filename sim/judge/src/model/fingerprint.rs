@@ -52,12 +52,7 @@ mod tests {
     }
 
     fn put(key: &str, value: &str) -> Op {
-        Op::Put {
-            key: key.into(),
-            value: value.into(),
-            prev_kv: false,
-            lease: 0,
-        }
+        Op::put(key, value)
     }
 
     fn grant(key: &str) -> Op {

@@ -28,7 +28,7 @@ impl Keyspace {
                 let attached = leases.by_key.keys().cloned();
                 attached.map(get).collect()
             }
-            _ if op.is_put() => self.expand_put(op),
+            _ if matches!(op, Op::Put { .. }) => self.expand_put(op),
             Op::Leader { name } | Op::Observe { name, .. } => vec![get_range(
                 format!("{name}/").into(),
                 format!("{name}0").into(),
@@ -62,9 +62,9 @@ impl Keyspace {
     }
 
     fn expand_put(&self, op: &Op) -> Vec<Op> {
-        match op.as_put() {
-            Some(put) if put.lease != 0 => {
-                let attached = self.puts_of_attached_keys(put.lease);
+        match *op {
+            Op::Put { lease, .. } if lease != 0 => {
+                let attached = self.puts_of_attached_keys(lease);
                 std::iter::once(op.clone()).chain(attached).collect()
             }
             _ => vec![self.with_leased_keys(op).into_owned()],
@@ -153,12 +153,7 @@ impl Keyspace {
 }
 
 fn put(key: Text) -> Op {
-    Op::Put {
-        key,
-        value: Text::default(),
-        prev_kv: false,
-        lease: 0,
-    }
+    Op::put(key, "")
 }
 
 fn get(key: Text) -> Op {
@@ -166,23 +161,11 @@ fn get(key: Text) -> Op {
 }
 
 fn get_range(key: Text, range_end: Text) -> Op {
-    Op::Get {
-        key,
-        range_end,
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    }
+    Op::get(key, range_end, 0)
 }
 
 fn delete(key: Text) -> Op {
-    Op::Delete {
-        key,
-        range_end: Text::default(),
-        prev_kv: false,
-    }
+    Op::delete(key, "")
 }
 
 #[cfg(test)]
@@ -254,12 +237,7 @@ mod tests {
     }
 
     fn put_with(key: &str, lease: i64) -> Op {
-        Op::Put {
-            key: key.into(),
-            value: "1".into(),
-            prev_kv: false,
-            lease,
-        }
+        Op::leased_put(key, "1", lease)
     }
 
     fn in_txn(op: Op) -> Op {

@@ -54,12 +54,7 @@ impl LeaseTable {
         match op {
             Op::LeaseGrant { ttl, .. } if *ttl > TTL_MAX => Err(Refusal::LeaseTooLong),
             Op::LeaseGrant { lease, .. } if is_known(lease) => Err(Refusal::LeaseExists),
-            _ if let Some(put) = op.as_put()
-                && put.lease != 0
-                && !is_known(&put.lease) =>
-            {
-                Err(Refusal::LeaseNotFound)
-            }
+            Op::Put { lease, .. } if *lease != 0 && !is_known(lease) => Err(Refusal::LeaseNotFound),
             Op::LeaseRevoke { lease } if !is_known(lease) => Err(Refusal::LeaseNotFound),
             _ => Ok(()),
         }

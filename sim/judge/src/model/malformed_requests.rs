@@ -8,11 +8,21 @@ use crate::record::operations::{key_accesses, leaf_ops};
 /// malformed request.
 pub(crate) fn may_have_defect(op: &Op, message: &str) -> Option<bool> {
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
-    let mut puts = leaf_ops(op).filter_map(Op::as_put);
+    let mut puts = leaf_ops(op).filter_map(|op| match op {
+        Op::Put {
+            value,
+            lease,
+            options,
+            ..
+        } => Some((value, *lease, options)),
+        _ => None,
+    });
     Some(match text {
         "key is not provided" => key_accesses(op).iter().any(|it| it.key.is_empty()),
-        "value is provided" => puts.any(|put| put.options.ignore_value && !put.value.is_empty()),
-        "lease is provided" => puts.any(|put| put.options.ignore_lease && put.lease != 0),
+        "value is provided" => {
+            puts.any(|(value, _, options)| options.ignore_value && !value.is_empty())
+        }
+        "lease is provided" => puts.any(|(_, lease, options)| options.ignore_lease && lease != 0),
         "duplicate key given in txn request" => has_duplicate_key(op),
         "mvcc: required revision has been compacted" => op.as_watch()?.start_revision < 0,
         // Flags set these two limits, and a history does not record them.
@@ -60,7 +70,10 @@ fn puts_key_of(op: &Op, other: &Op) -> bool {
 }
 
 fn put_key(op: &Op) -> Option<&str> {
-    Some(op.as_put()?.key)
+    match op {
+        Op::Put { key, .. } => Some(key),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -72,7 +85,7 @@ mod tests {
     fn error_is_accepted_only_for_a_request_with_that_defect() {
         let put = |key| json!({"do": "put", "key": key, "value": "1"});
         let delete = |key, end| json!({"do": "delete", "key": key, "range_end": end});
-        let keep = |option: &str, value, lease| json!({"do": "put-with", "key": "a", "value": value, "lease": lease, "options": {option: true}});
+        let keep = |option: &str, value, lease| json!({"do": "put", "key": "a", "value": value, "lease": lease, "options": {option: true}});
         let txn = |success: &[Value], failure: &[Value]| json!({"do": "txn", "success": success, "failure": failure});
         let watch =
             |start| json!({"do": "watch", "key": "a", "start_revision": start, "for_ms": 1});

@@ -164,7 +164,7 @@ impl SecondUrls {
 /// Whether the call may write new data. Such a call is rejected while a NOSPACE alarm is active. A transaction may
 /// write new data if either of its branches may.
 pub(crate) fn adds_data(op: &Op) -> bool {
-    leaf_ops(op).any(|op| op.is_put() || matches!(op, Op::LeaseGrant { .. }))
+    leaf_ops(op).any(|op| matches!(op, Op::Put { .. }) || matches!(op, Op::LeaseGrant { .. }))
 }
 
 #[cfg(test)]

@@ -276,7 +276,6 @@ impl ReferenceModel {
             | Op::HashKv {}
             | Op::HashKvAt { .. }
             | Op::V2 { .. }
-            | Op::V2Extended(_)
             | Op::Observe { .. }
             | Op::Status {}
             | Op::Snapshot {}

@@ -17,18 +17,11 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
             actual.revision == expected.revision && has_same_content(actual, expected)
         }
         // The watch check covers the events that follow the watch's creation.
-        Op::WatchWith { .. } | Op::Status {} => actual.revision == expected.revision,
+        Op::Watch(_) if op.has_options() => actual.revision == expected.revision,
+        Op::Status {} => actual.revision == expected.revision,
         // The checks of tokens and of the audit log cover the error that ended the stream.
-        Op::Watch { .. } if !actual.names.is_empty() => actual.revision == expected.revision,
-        // The rules for leases cover the remaining time.
-        Op::LeaseTimeToLive { .. } if actual.count != 0 && expected.ttl > Some(0) => replies_match(
-            op,
-            &Reply {
-                count: 0,
-                ..actual.clone()
-            },
-            expected,
-        ),
+        Op::Watch { .. } if actual.stream_error.is_some() => actual.revision == expected.revision,
+
         // The observer check covers the leaders in the response.
         Op::Observe { .. } => true,
         // Skip the member names if either side lacks them. Histories from earlier releases list no members, and the
@@ -48,7 +41,7 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
 /// Like [`replies_match`], for a server that may be etcd, whose sort is not stable.
 pub(crate) fn replies_match_despite_ties(op: &Op, actual: &Reply, expected: &Reply) -> bool {
     replies_match(op, actual, expected)
-        || matches!(op, Op::GetWith { .. } | Op::Txn { .. }) && {
+        || matches!(op, Op::Get { .. } | Op::Txn { .. }) && {
             let mut expected = expected.clone();
             adopt_order_of_ties(op, actual, &mut expected);
             replies_match(op, actual, &expected)
@@ -70,16 +63,16 @@ fn adopt_order_of_ties(op: &Op, actual: &Reply, expected: &mut Reply) {
                 adopt_order_of_ties(op, actual, expected);
             }
         }
-        Op::GetWith {
+        Op::Get {
             key,
             range_end,
-            options,
+            options: Some(options),
             ..
         } if expected.count > STABLE_SORT_KEYS_MAX
             && differs_in_ties(options, &KeyRange::new(key, range_end), actual, expected) =>
         {
             expected.kvs.clone_from(&actual.kvs);
-            expected.names.clone_from(&actual.names);
+            expected.leases.clone_from(&actual.leases);
         }
         _ => {}
     }
@@ -100,24 +93,21 @@ fn differs_in_ties(
         SortBy::ModRevision => a.mod_revision == b.mod_revision,
         SortBy::Value => a.value == b.value,
     };
-    // The names are the lease of each key, unless the read is of a past revision, and then `more`.
-    let has_more = |reply: &Reply| reply.names.last().is_some_and(|it| it == "more");
-    let has_leases = expected.names.len() >= expected.kvs.len() + usize::from(has_more(expected));
     let is_right = |(at, pair): (usize, &ReturnedKeyValue)| {
         is_tie(pair, &expected.kvs[at])
             && match expected.kvs.iter().position(|it| it.key == pair.key) {
                 Some(known) => {
                     expected.kvs[known] == *pair
-                        && (!has_leases || expected.names[known] == actual.names[at])
+                        && expected.leases.get(known) == actual.leases.get(at)
                 }
                 None => {
-                    has_more(expected)
+                    expected.more
                         && range.contains(&pair.key)
                         && expected.kvs.last().is_some_and(|last| is_tie(pair, last))
                 }
             }
     };
-    let shape = |reply: &Reply| (reply.kvs.len(), reply.names.len(), has_more(reply));
+    let shape = |reply: &Reply| (reply.kvs.len(), reply.leases.len(), reply.more);
     shape(actual) == shape(expected)
         && BTreeSet::from_iter(actual.kvs.iter().map(|it| &it.key)).len() == actual.kvs.len()
         && actual.kvs.iter().enumerate().all(is_right)
@@ -143,6 +133,11 @@ fn has_same_content(actual: &Reply, expected: &Reply) -> bool {
         && actual.count == expected.count
         && actual.succeeded == expected.succeeded
         && actual.names == expected.names
+&& (&actual.leases, actual.more) == (&expected.leases, expected.more)
+&& actual.healthy == expected.healthy
+&& actual.progress() == expected.progress()
+// The rules for leases cover the remaining time of a live lease.
+&& (actual.remaining_ttl == 0 || expected.ttl > Some(0))
         && actual.auth == expected.auth
         && is_same_ttl(actual.ttl, expected.ttl)
         && sorted(actual) == sorted(expected)

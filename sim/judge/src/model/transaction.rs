@@ -39,12 +39,11 @@ impl Keyspace {
     /// Whether all of a transaction's comparisons are true in the current state.
     pub(super) fn holds(&self, compares: &[Compare]) -> bool {
         compares.iter().all(|compare| {
-            let pairs = self.pairs(&compare.key, compare.range_end(), i64::MAX);
+            let pairs = self.pairs(&compare.key, &compare.range_end, i64::MAX);
             if pairs.is_empty() {
                 // A missing key has 0 for its version, revisions and lease. It has no value, not even an empty one, so
                 // value comparisons fail.
-                let (_, operand) = compare.terms();
-                return !matches!(operand, CompareTargetValue::Value(_))
+                return !matches!(compare.operand, CompareTargetValue::Value(_))
                     && self.satisfies(&ReturnedKeyValue::default(), compare);
             }
             pairs.iter().all(|pair| self.satisfies(pair, compare))
@@ -52,18 +51,13 @@ impl Keyspace {
     }
 
     fn satisfies(&self, pair: &ReturnedKeyValue, compare: &Compare) -> bool {
-        let (relation, operand) = compare.terms();
+        let (relation, operand) = (compare.operator, &compare.operand);
         let order = match operand {
             CompareTargetValue::Value(value) => pair.value.cmp(value),
             CompareTargetValue::Version(version) => pair.version.cmp(version),
             CompareTargetValue::ModRevision(revision) => pair.mod_revision.cmp(revision),
             CompareTargetValue::CreateRevision(revision) => pair.create_revision.cmp(revision),
             CompareTargetValue::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
-            CompareTargetValue::Condition(_) => {
-                unreachable!(
-                    "the operand of a transaction's comparison is a plain value, never another comparison"
-                )
-            }
         };
         match relation {
             CompareOperatorKind::Equals => order.is_eq(),
@@ -108,16 +102,21 @@ impl KeyspaceTxn<'_> {
     fn run_on_path(&mut self, op: &Op, path: &ExecutedTxnBranches) -> Reply {
         match op {
             _ if op.is_get() => self.keys.get(op),
-            _ if let Some(put) = op.as_put() => {
-                let (key, options) = (put.key, put.options);
+            Op::Put {
+                key,
+                value,
+                prev_kv,
+                lease,
+                options,
+            } => {
                 let kept = self.keys.pair(key).filter(|_| options.ignore_value);
-                let value = kept.map_or(put.value, |pair| &pair.value).clone();
+                let value = kept.map_or(value, |pair| &pair.value).clone();
                 let lease = if options.ignore_lease {
                     self.keys.leases.of(key)
                 } else {
-                    put.lease
+                    *lease
                 };
-                let reply = self.put(key, &value, put.prev_kv);
+                let reply = self.put(key, &value, *prev_kv);
                 self.keys.leases.attach(key, lease);
                 reply
             }
@@ -190,6 +189,7 @@ mod tests {
             value: value.into(),
             prev_kv: true,
             lease: 0,
+            options: Default::default(),
         }
     }
 
@@ -202,6 +202,7 @@ mod tests {
             revision,
             count_only: false,
             in_parts: false,
+            options: None,
         }
     }
 
@@ -251,10 +252,7 @@ mod tests {
     fn transaction_writes_at_one_revision_and_reads_its_own_writes() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
-        let compare = Compare {
-            key: "a".into(),
-            equals: CompareTargetValue::Value("1".into()),
-        };
+        let compare = Compare::equals("a", CompareTargetValue::Value("1".into()));
         let txn = Op::Txn {
             compare: vec![compare],
             success: vec![put("a", "2"), get("a", 0), put("b", "2")],
@@ -273,10 +271,10 @@ mod tests {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let inner = |value: &str| Op::Txn {
-            compare: vec![Compare {
-                key: "a".into(),
-                equals: CompareTargetValue::Value(value.into()),
-            }],
+            compare: vec![Compare::equals(
+                "a",
+                CompareTargetValue::Value(value.into()),
+            )],
             success: vec![get("a", 0)],
             failure: vec![],
         };
@@ -294,12 +292,7 @@ mod tests {
     #[test]
     fn missing_key_has_version_zero_and_no_value() {
         let keys = Keyspace::default();
-        let holds = |equals| {
-            keys.holds(&[Compare {
-                key: "a".into(),
-                equals,
-            }])
-        };
+        let holds = |equals| keys.holds(&[Compare::equals("a", equals)]);
         assert!(holds(CompareTargetValue::Version(0)));
         assert!(holds(CompareTargetValue::ModRevision(0)));
         assert!(holds(CompareTargetValue::CreateRevision(0)));

@@ -19,10 +19,10 @@ pub struct Call<'h> {
     pub token: Option<u64>,
     pub op: &'h Op,
     /// Index of the call's invoke event.
-    pub(crate) sent: usize,
+    pub sent: usize,
     pub sent_us: u64,
-    /// Index of the call's return event, or [`NEVER`].
-    pub(crate) ended: usize,
+    /// Index of the call's return event, or `usize::MAX`.
+    pub ended: usize,
     /// Time of the response, or `u64::MAX`.
     pub ended_us: u64,
     /// The outcome, or `None` if the call never returned.
@@ -36,7 +36,7 @@ pub fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
 
 /// Returns one call for each request, in the order in which they were sent. If several requests have the same number,
 /// the response belongs to the last of them.
-pub(crate) fn in_order(history: &History) -> impl Iterator<Item = Call<'_>> {
+pub fn in_order(history: &History) -> impl Iterator<Item = Call<'_>> {
     let mut calls = Vec::new();
     let mut positions = DenseMap::default();
     for (index, event) in history.events.iter().enumerate() {
@@ -82,7 +82,7 @@ impl Call<'_> {
         };
         match self.op {
             Op::Observe { for_ms, .. } => {
-                reply.names.is_empty()
+                reply.stream_error.is_none()
                     && self.ended_us.saturating_sub(self.sent_us) / 1_000 >= *for_ms
             }
             _ => reply.watched.as_ref().is_some_and(|it| it.left),

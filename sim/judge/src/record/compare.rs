@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 pub struct Compare {
     /// The key that the comparison tests. If the comparison tests a range of keys, this is the first key of the range.
     pub key: Text,
-    /// The field of the key to test, and the value that this field must equal.
-    ///
-    /// An equality test on a single key is the common case. For any other comparison this field holds an
-    /// [`CompareTargetValue::Condition`], which has its own operator and key range.
-    pub equals: CompareTargetValue,
+    /// End of the range, or empty for a single key. Every key in the range must satisfy the comparison.
+    pub range_end: Text,
+    /// The relation that must hold.
+    pub operator: CompareOperatorKind,
+    /// The field of the key to test, and the value with which it is compared.
+    pub operand: CompareTargetValue,
 }
 
 /// The operand of a transaction comparison. The variant selects the field of the key to test, and holds the value with
@@ -32,19 +33,6 @@ pub enum CompareTargetValue {
     CreateRevision(i64),
     /// Compares the id of the key's lease with this number. A key without a lease has the lease id 0.
     Lease(i64),
-    /// Holds the details of a comparison that tests a range of keys, or that uses an operator other than equality. Use
-    /// [`Compare::new`] to create this variant.
-    #[serde(skip)]
-    Condition(Box<RangeOrInequalityCompare>),
-}
-
-/// The details of a transaction comparison that is not a plain equality test on one key. It holds the end of the key
-/// range, the operator and the operand. Every key in the range must satisfy the comparison.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RangeOrInequalityCompare {
-    range_end: Text,
-    relation: CompareOperatorKind,
-    operand: CompareTargetValue,
 }
 
 /// Operator of a transaction comparison, such as "equals" or "greater than". The key's field is on the left of the
@@ -62,45 +50,13 @@ pub enum CompareOperatorKind {
 }
 
 impl Compare {
-    /// Creates a transaction comparison that holds if every key from `key` up to `range_end` has `relation` to
-    /// `operand`. If `range_end` is empty, only `key` is tested.
-    pub fn new(
-        key: Text,
-        range_end: Text,
-        relation: CompareOperatorKind,
-        operand: CompareTargetValue,
-    ) -> Compare {
-        let operand = match operand {
-            CompareTargetValue::Condition(condition) => condition.operand,
-            plain => plain,
-        };
-        let equals = if range_end.is_empty() && relation == CompareOperatorKind::Equals {
-            operand
-        } else {
-            CompareTargetValue::Condition(Box::new(RangeOrInequalityCompare {
-                range_end,
-                relation,
-                operand,
-            }))
-        };
-        Compare { key, equals }
-    }
-
-    /// Returns the end of the key range, which is empty for a single key.
-    pub fn range_end(&self) -> &str {
-        match &self.equals {
-            CompareTargetValue::Condition(condition) => &condition.range_end,
-            _ => "",
-        }
-    }
-
-    /// Returns the operator and the operand of the comparison. If the comparison is stored as an
-    /// [`CompareTargetValue::Condition`], this returns the operator and the operand inside that condition. The returned
-    /// operand is therefore never a condition itself.
-    pub fn terms(&self) -> (CompareOperatorKind, &CompareTargetValue) {
-        match &self.equals {
-            CompareTargetValue::Condition(condition) => (condition.relation, &condition.operand),
-            plain => (CompareOperatorKind::Equals, plain),
+    /// Creates a comparison that holds if a field of `key` equals `operand`.
+    pub fn equals(key: impl Into<Text>, operand: CompareTargetValue) -> Compare {
+        Compare {
+            key: key.into(),
+            range_end: Text::default(),
+            operator: CompareOperatorKind::Equals,
+            operand,
         }
     }
 }
@@ -127,7 +83,7 @@ impl TryFrom<SerialisedCompare> for Compare {
     type Error = &'static str;
 
     fn try_from(written: SerialisedCompare) -> Result<Compare, Self::Error> {
-        let (relation, operand) = match (
+        let (operator, operand) = match (
             written.equals,
             written.differs,
             written.greater,
@@ -143,22 +99,21 @@ impl TryFrom<SerialisedCompare> for Compare {
                 );
             }
         };
-        Ok(Compare::new(
-            written.key,
-            written.range_end,
-            relation,
+        Ok(Compare {
+            key: written.key,
+            range_end: written.range_end,
+            operator,
             operand,
-        ))
+        })
     }
 }
 
 impl From<Compare> for SerialisedCompare {
     fn from(compare: Compare) -> SerialisedCompare {
-        let (relation, operand) = compare.terms();
-        let operand_for = |field| (relation == field).then(|| operand.clone());
+        let operand_for = |field| (compare.operator == field).then(|| compare.operand.clone());
         SerialisedCompare {
             key: compare.key.clone(),
-            range_end: compare.range_end().into(),
+            range_end: compare.range_end.clone(),
             equals: operand_for(CompareOperatorKind::Equals),
             differs: operand_for(CompareOperatorKind::Differs),
             greater: operand_for(CompareOperatorKind::Greater),

@@ -17,7 +17,7 @@ mod fault;
 pub(crate) mod files;
 mod jwt;
 mod message;
-mod normalised;
+
 mod op;
 #[doc(hidden)]
 pub mod operations;
@@ -30,7 +30,7 @@ mod stage;
 mod stall;
 mod time_limits;
 mod v2;
-mod v2_extended;
+
 pub(crate) mod validation;
 mod watch_stream;
 #[doc(hidden)]
@@ -40,18 +40,17 @@ pub mod workload;
 
 pub use annotation::{Annotation, AnnotationKind};
 pub use cluster_report::{ClusterReport, ReportedHash, ReportedStatus};
-pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
-#[doc(hidden)]
+pub use compare::{Compare, CompareOperatorKind, CompareTargetValue};
 pub use fault::FaultEvent;
 pub use jwt::IssuedJwt;
 pub use message::{RaftMessageDeliveryOutcome, RaftMessageGroup};
-pub use normalised::{NormalisedGet, NormalisedPut, NormalisedWatch};
+
 pub use op::{HealthProbe, Op, place_key};
-pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
+pub use options::{GetOptions, PutOptions, SortBy, WatchOptions, WatchRequest};
 pub use password::PasswordForm;
 pub use response::{
     AuthStatus, Grant, GrantKind, Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue,
-    WatchCallResult,
+    WatchCallResult, WatchProgress,
 };
 pub use rule_set::RuleSet;
 pub use simulated_etcd::{ClusterTiming, CommittedEntry, SimulatedEtcd};
@@ -59,7 +58,7 @@ pub use stage::CallStage;
 pub use stall::StallFault;
 pub use time_limits::TimeLimits;
 pub use v2::V2Ask;
-pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
+
 pub use watch_stream::{WatchEventMetadata, WatchResponse};
 
 use crate::text::Text;
@@ -417,8 +416,8 @@ pub enum HistoryEventKind {
     /// The simulator injected a fault or healed one. This event is also used to record a rare consequence of a fault,
     /// for example that a member discarded the end of its log.
     Fault {
-        /// Description of the fault, such as `kill n2`.
-        what: String,
+        /// The fault. A file has it as text, such as `kill n2`.
+        what: Box<FaultEvent<Text>>,
     },
     /// A client connects with a TLS certificate whose common name (CN) is a user name. If this client sends a call
     /// without a token, the call is executed as that user.

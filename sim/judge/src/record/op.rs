@@ -1,9 +1,9 @@
 //! The operations that clients send. Plans and histories use the same type.
 
-use super::compare::{Compare, CompareTargetValue};
-use super::options::{GetOptions, PutOptions, WatchOptions};
+use super::compare::{Compare, CompareOperatorKind, CompareTargetValue};
+use super::options::{GetOptions, PutOptions, WatchOptions, WatchRequest};
 use super::response::{Grant, is_zero};
-use super::{v2::V2Ask, v2_extended::V2ExtendedCall};
+use super::v2::V2Ask;
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
@@ -103,10 +103,12 @@ pub enum Op {
         range_end: Text,
     },
     /// Put: writes a key.
+    #[serde(alias = "put-with")]
     Put {
         /// Key to write.
         key: Text,
-        /// Value to write.
+        /// Value to write, unless the options keep the current one.
+        #[serde(default)]
         value: Text,
         /// Whether to return the previous key-value pair.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -114,8 +116,12 @@ pub enum Op {
         /// Lease to attach the key to, or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         lease: i64,
+        /// Options that keep the key's current value or lease.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        options: PutOptions,
     },
     /// Range: reads a key or a range of keys.
+    #[serde(alias = "get-with")]
     Get {
         /// First key of the range.
         key: Text,
@@ -137,6 +143,10 @@ pub enum Op {
         /// Whether the client uses the streaming RangeStream call, which returns the response in several parts.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_parts: bool,
+        /// Filters and sort order. If they are given, even as an empty table, the [`leases`](super::Reply::leases) of the
+        /// keys and [`more`](super::Reply::more) are recorded and checked too.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        options: Option<Box<GetOptions>>,
     },
     /// DeleteRange: deletes a key or a range of keys.
     Delete {
@@ -294,19 +304,10 @@ pub enum Op {
     /// Defragment: defragments the store of the member that receives the call.
     Defragment {},
     /// Watch: opens a single watch on a new stream.
-    Watch {
-        /// First key of the range.
-        key: Text,
-        /// End of the range, in the format of [`Grant::range_end`].
-        #[serde(default, skip_serializing_if = "Text::is_empty")]
-        range_end: Text,
-        /// First revision to watch, or 0 to start with the next change.
-        #[serde(default, skip_serializing_if = "is_zero")]
-        start_revision: i64,
-        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
-        for_ms: u64,
-    },
+    #[serde(alias = "watch-with")]
+    Watch(WatchRequest),
     /// A request to etcd's v2 API over HTTP. Each request carries its own credentials.
+    #[serde(alias = "v2-extended")]
     V2 {
         /// User name, or empty for an anonymous caller.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
@@ -317,63 +318,7 @@ pub enum Op {
         /// The v2 request.
         ask: V2Ask,
     },
-    /// A request to etcd's v2 API that [`Op::V2`] cannot express.
-    V2Extended(V2ExtendedCall),
-    /// A put that can use etcd's options `ignore_value` and `ignore_lease`.
-    PutWith {
-        /// Key to write.
-        key: Text,
-        /// Value to write.
-        #[serde(default, skip_serializing_if = "Text::is_empty")]
-        value: Text,
-        /// Whether to return the previous key-value pair.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        prev_kv: bool,
-        /// Lease to attach the key to, or 0 for none.
-        #[serde(default, skip_serializing_if = "is_zero")]
-        lease: i64,
-        /// Options that make the put keep the key's current value or its current lease.
-        #[serde(default)]
-        options: PutOptions,
-    },
-    /// A range read that uses additional options. It can filter keys by revision, sort the result, or return keys
-    /// without their values.
-    GetWith {
-        /// First key of the range.
-        key: Text,
-        /// End of the range, in the format of [`Grant::range_end`].
-        #[serde(default, skip_serializing_if = "Text::is_empty")]
-        range_end: Text,
-        /// Whether to read the member's local state, without a ReadIndex.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        serializable: bool,
-        /// Maximum number of pairs to return, or 0 for no limit.
-        #[serde(default, skip_serializing_if = "is_zero")]
-        limit: i64,
-        /// Key-value revision to read at, or 0 for the latest.
-        #[serde(default, skip_serializing_if = "is_zero")]
-        revision: i64,
-        /// Filters and sort order.
-        #[serde(default)]
-        options: Box<GetOptions>,
-    },
-    /// A watch that uses additional options. It can filter events, request previous values, request progress
-    /// notifications, or open a second watch on the same stream.
-    WatchWith {
-        /// First key of the range.
-        key: Text,
-        /// End of the range, in the format of [`Grant::range_end`].
-        #[serde(default, skip_serializing_if = "Text::is_empty")]
-        range_end: Text,
-        /// First revision to watch, or 0 to start with the next change.
-        #[serde(default, skip_serializing_if = "is_zero")]
-        start_revision: i64,
-        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
-        for_ms: u64,
-        /// Options that filter the watch's events or request additional information, such as previous values.
-        #[serde(default)]
-        options: WatchOptions,
-    },
+
     /// Leader, of etcd's Election service: returns the key of the election's current leader.
     Leader {
         /// Name of the election in etcd's Election service.
@@ -388,13 +333,11 @@ pub enum Op {
         /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
     },
-    /// Status: returns the status of the member that receives the call. The history stores the applied index that the
-    /// member reports in the response's [`count`](super::Reply::count) field.
+    /// Status: returns the status of the member that receives the call.
     Status {},
     /// Snapshot: downloads a complete backup. The response holds the backup's revision.
     Snapshot {},
-    /// A health check. If the member is healthy, the response's [`names`](super::Reply::names) field holds the string
-    /// [`HealthProbe::HEALTHY`]. Otherwise that field is empty.
+    /// A health check.
     Health {
         /// Health endpoint to query.
         probe: HealthProbe,
@@ -437,12 +380,64 @@ pub enum HealthProbe {
     Livez,
 }
 
-impl HealthProbe {
-    /// The string that the history stores in the `names` field of a health check's response if the member is healthy.
-    pub const HEALTHY: &str = "healthy";
-}
-
 impl Op {
+    /// Returns a put without options.
+    pub fn put(key: impl Into<Text>, value: impl Into<Text>) -> Op {
+        Op::leased_put(key, value, 0)
+    }
+
+    /// Returns a put that attaches its key to `lease`.
+    pub fn leased_put(key: impl Into<Text>, value: impl Into<Text>, lease: i64) -> Op {
+        Op::Put {
+            key: key.into(),
+            value: value.into(),
+            prev_kv: false,
+            lease,
+            options: PutOptions::default(),
+        }
+    }
+
+    /// Returns a linearizable read of at most `limit` keys, without options.
+    pub fn get(key: impl Into<Text>, range_end: impl Into<Text>, limit: i64) -> Op {
+        Op::Get {
+            key: key.into(),
+            range_end: range_end.into(),
+            serializable: false,
+            limit,
+            revision: 0,
+            count_only: false,
+            in_parts: false,
+            options: None,
+        }
+    }
+
+    /// Returns a deletion that does not return the deleted pairs.
+    pub fn delete(key: impl Into<Text>, range_end: impl Into<Text>) -> Op {
+        Op::Delete {
+            key: key.into(),
+            range_end: range_end.into(),
+            prev_kv: false,
+        }
+    }
+
+    /// Returns the arguments of a watch, or `None` for any other operation.
+    pub fn as_watch(&self) -> Option<&WatchRequest> {
+        match self {
+            Op::Watch(watch) => Some(watch),
+            _ => None,
+        }
+    }
+
+    /// Whether this is a range read.
+    pub fn is_get(&self) -> bool {
+        matches!(self, Op::Get { .. })
+    }
+
+    /// Whether this is a watch.
+    pub fn is_watch(&self) -> bool {
+        matches!(self, Op::Watch(_))
+    }
+
     /// Returns whether the operation involves a lease. Calls to etcd's Lock and Election services always do.
     pub fn is_about_leases(&self) -> bool {
         match self {
@@ -458,7 +453,7 @@ impl Op {
             | Op::Leader { .. }
             | Op::Observe { .. }
             | Op::Resign { .. } => true,
-            _ if let Some(put) = self.as_put() => put.lease != 0,
+            Op::Put { lease, .. } => *lease != 0,
             Op::Txn {
                 success, failure, ..
             } => success.iter().chain(failure).any(Op::is_about_leases),
@@ -466,21 +461,25 @@ impl Op {
         }
     }
 
-    /// Returns whether the operation uses one of the less common features of etcd's API. This is true for `PutWith`,
-    /// `GetWith` and `WatchWith`. It is also true for a transaction with a comparison that tests a lease, tests a key
+    /// Returns whether the operation uses one of the less common features of etcd's API. This is true for a put, read
+    /// or watch with `options`. It is also true for a transaction with a comparison that tests a lease, tests a key
     /// range, or uses an operator other than equality.
     pub fn has_options(&self) -> bool {
         match self {
-            Op::PutWith { .. } | Op::GetWith { .. } | Op::WatchWith { .. } => true,
+            Op::Put { options, .. } => *options != PutOptions::default(),
+            Op::Get { options, .. } => options.is_some(),
+            Op::Watch(watch) => watch.options != WatchOptions::default(),
             Op::Txn {
                 compare,
                 success,
                 failure,
             } => {
-                use CompareTargetValue::{Condition, Lease};
-                let mut operands = compare.iter().map(|compare| &compare.equals);
-                operands.any(|operand| matches!(operand, Lease(_) | Condition(_)))
-                    || success.iter().chain(failure).any(Op::has_options)
+                let is_plain = |it: &Compare| {
+                    it.range_end.is_empty()
+                        && it.operator == CompareOperatorKind::Equals
+                        && !matches!(it.operand, CompareTargetValue::Lease(_))
+                };
+                !compare.iter().all(is_plain) || success.iter().chain(failure).any(Op::has_options)
             }
             _ => false,
         }
@@ -500,36 +499,19 @@ impl Op {
         else {
             return None;
         };
-        let get = |key: String, range_end: String| Op::Get {
-            key: key.as_str().into(),
-            range_end: range_end.as_str().into(),
-            serializable: false,
-            limit: 1,
-            revision: 0,
-            count_only: false,
-            in_parts: false,
-        };
+
         let key = place_key(name, *lease);
         let value = match self {
             Op::Campaign { value, .. } | Op::Proclaim { value, .. } => value.clone(),
             _ => Text::default(),
         };
-        let put = Op::Put {
-            key: key.as_str().into(),
-            value,
-            prev_kv: false,
-            lease: *lease,
-        };
-        let delete = Op::Delete {
-            key: key.as_str().into(),
-            range_end: Text::default(),
-            prev_kv: false,
-        };
+        let put = Op::leased_put(key.as_str(), value, *lease);
+        let delete = Op::delete(key.as_str(), "");
         let as_leader = |elected: i64, op: Op| Op::Txn {
-            compare: vec![Compare {
-                key: key.as_str().into(),
-                equals: CompareTargetValue::CreateRevision(elected),
-            }],
+            compare: vec![Compare::equals(
+                key.as_str(),
+                CompareTargetValue::CreateRevision(elected),
+            )],
             success: vec![op],
             failure: Vec::new(),
         };
@@ -540,9 +522,9 @@ impl Op {
             _ => Op::Txn {
                 compare: Vec::new(),
                 success: vec![
-                    get(key, String::new()),
+                    Op::get(key, "", 1),
                     put,
-                    get(format!("{name}/"), format!("{name}0")),
+                    Op::get(format!("{name}/"), format!("{name}0"), 1),
                 ],
                 failure: Vec::new(),
             },
@@ -571,14 +553,25 @@ impl Op {
     /// Returns whether this operation is a put, a range read, a delete or a transaction. Only these key-value
     /// operations may appear inside a transaction.
     pub fn is_data(&self) -> bool {
-        self.is_put() || self.is_get() || matches!(self, Op::Delete { .. } | Op::Txn { .. })
+        matches!(
+            self,
+            Op::Put { .. } | Op::Get { .. } | Op::Delete { .. } | Op::Txn { .. }
+        )
     }
 
     /// Returns whether a member answers this call from its local state, which may be stale, without a ReadIndex
     /// request. Serializable reads are answered in this way. So are watches, and transactions that have comparisons but
     /// no operations.
     pub fn is_local(&self) -> bool {
-        let is_local_get = |op: &Op| op.as_get().is_some_and(|get| get.serializable);
+        let is_local_get = |op: &Op| {
+            matches!(
+                op,
+                Op::Get {
+                    serializable: true,
+                    ..
+                }
+            )
+        };
         match self {
             Op::Txn {
                 success, failure, ..

@@ -1,7 +1,7 @@
 //! Properties of operations that several checks need: their kind, the parts of a transaction, and the keys that they
 //! access.
 
-use crate::record::{GrantKind, Op, Reply};
+use crate::record::{GrantKind, Op, Reply, WatchRequest};
 use std::iter;
 
 /// A key range that a key-value call or a watch names.
@@ -38,11 +38,15 @@ fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'
         false => GrantKind::Write,
     };
     match op {
-        _ if let Some(get) = op.as_get() => add(get.key, get.range_end, GrantKind::Read, 0, depth),
-        _ if let Some(watch) = op.as_watch() => {
-            add(watch.key, watch.range_end, GrantKind::Read, 0, depth)
+        Op::Get { key, range_end, .. } | Op::Watch(WatchRequest { key, range_end, .. }) => {
+            add(key, range_end, GrantKind::Read, 0, depth)
         }
-        _ if let Some(put) = op.as_put() => add(put.key, "", write(put.prev_kv), put.lease, depth),
+        Op::Put {
+            key,
+            prev_kv,
+            lease,
+            ..
+        } => add(key, "", write(*prev_kv), *lease, depth),
         Op::Delete {
             key,
             range_end,
@@ -54,7 +58,7 @@ fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'
             failure,
         } => {
             for it in compare {
-                add(&it.key, it.range_end(), GrantKind::Read, 0, depth + 1);
+                add(&it.key, &it.range_end, GrantKind::Read, 0, depth + 1);
             }
             for op in success.iter().chain(failure) {
                 collect_accesses(op, depth + 1, accesses);
@@ -137,7 +141,7 @@ pub(crate) fn is_about_members(op: &Op) -> bool {
 pub fn may_write(op: &Op) -> bool {
     match op {
         _ if op.is_data() => !leaf_ops(op).all(Op::is_get),
-        Op::Login { .. } | Op::LeaseKeepAlive { .. } | Op::V2 { .. } | Op::V2Extended(_) => false,
+        Op::Login { .. } | Op::LeaseKeepAlive { .. } | Op::V2 { .. } => false,
         _ => !is_read(op),
     }
 }

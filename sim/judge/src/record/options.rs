@@ -1,7 +1,8 @@
-//! The less common options of puts, reads and watches.
+//! The arguments of a watch, and the less common options of puts and reads.
 
 use super::response::is_zero;
 use crate::text::Text;
+
 use serde::{Deserialize, Serialize};
 
 /// Options that make a put keep the key's current value or lease. With either option, the key must exist.
@@ -44,21 +45,6 @@ pub struct GetOptions {
     pub max_create_revision: i64,
 }
 
-impl GetOptions {
-    /// Builds the [`names`](super::Reply::names) field of the recorded response to a range read. The field holds:
-    ///
-    /// - the lease of each returned key, such as `lease 7`;
-    /// - then the string `more`, if the read's limit cut the result short.
-    ///
-    /// If the read is at a past `revision`, the leases are omitted, because the checker's model does not remember past
-    /// leases.
-    pub fn names(revision: i64, leases: impl Iterator<Item = i64>, more: bool) -> Vec<Text> {
-        let leases = leases.filter(|_| revision == 0);
-        let leases = leases.map(|lease| format!("lease {lease}").into());
-        leases.chain(more.then(|| "more".into())).collect()
-    }
-}
-
 /// The field by which the key-value pairs in the response to a range read are sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -76,6 +62,25 @@ pub enum SortBy {
     Value,
 }
 
+/// The arguments of a watch.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WatchRequest {
+    /// First key of the range.
+    pub key: Text,
+    /// End of the range, in the format of [`Grant::range_end`](super::Grant::range_end).
+    #[serde(default, skip_serializing_if = "Text::is_empty")]
+    pub range_end: Text,
+    /// First revision to watch, or 0 to start with the next change.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub start_revision: i64,
+    /// Time for which the client keeps the stream open and receives responses, in milliseconds.
+    pub for_ms: u64,
+    /// Options that filter the events or request additional information, such as previous values.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub options: WatchOptions,
+}
+
 /// Event filters and other options of a watch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -91,9 +96,7 @@ pub struct WatchOptions {
     /// exist before the event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prev_kv: bool,
-    /// Whether to request progress notifications. The history stores each notification as one element of the watch
-    /// response's [`responses`](super::Reply::responses) field. That element holds the notification's revision, and the
-    /// number of events that the client had received before the notification.
+    /// Whether to request progress notifications.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub progress: bool,
     /// Whether the client opens a duplicate (twin) of the watch on the same stream, before it opens the main watch. The

@@ -34,11 +34,10 @@ pub struct Reply {
     #[serde(skip_serializing_if = "is_zero")]
     pub revision: i64,
     /// For a range read, the key-value pairs that it returned. For a put or a delete, the affected pairs as they were
-    /// before the write.
+    /// before the write. For a watch with `prev_kv`, the pair before each event. For Observe, the successive leaders.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kvs: Vec<ReturnedKeyValue>,
-    /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted. For
-    /// LeaseTimeToLive on a simulated etcd, the remaining seconds.
+    /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted.
     #[serde(skip_serializing_if = "is_zero")]
     pub count: i64,
     /// For a transaction, whether its comparisons succeeded.
@@ -48,8 +47,7 @@ pub struct Reply {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<Reply>,
     /// The names that a call returned as a list. Depending on the call, they are user names, role names, the keys
-    /// attached to a lease, or lease ids. For a Watch or Observe stream that Gatehouse ended because of its token or
-    /// permission, this holds the error of the stream.
+    /// attached to a lease, or lease ids.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<Text>,
     /// For a RoleGet call, the permissions of the role.
@@ -66,6 +64,25 @@ pub struct Reply {
     /// holds the revision at which the watch was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watched: Option<Box<WatchCallResult>>,
+    /// For a range read with options, the lease of each returned key. A read of a past revision has none, because the
+    /// checker's model does not remember past leases.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leases: Vec<i64>,
+    /// For a range read with options, whether its limit cut the result short.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub more: bool,
+    /// For LeaseTimeToLive in the simulator, the remaining seconds.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub remaining_ttl: i64,
+    /// For Status, the member's applied index.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub applied_index: i64,
+    /// For a health check, whether the member is healthy.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub healthy: bool,
+    /// The error of a Watch or Observe stream that Gatehouse ended because of its token or permission.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stream_error: Option<Text>,
 }
 
 /// The result of a watch call: the events that the client received, and how the watch ended.
@@ -84,6 +101,26 @@ pub struct WatchCallResult {
     /// are then unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub left: bool,
+    /// Progress notifications in the order in which they were received.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub progress: Vec<WatchProgress>,
+}
+
+/// A progress notification of a watch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WatchProgress {
+    /// Revision up to which the watch has had all its events.
+    pub revision: i64,
+    /// Number of events that the client had received.
+    pub events_before: usize,
+}
+
+impl Reply {
+    /// Returns the progress notifications of a watch.
+    pub fn progress(&self) -> &[WatchProgress] {
+        self.watched.as_ref().map_or(&[], |it| &it.progress)
+    }
 }
 
 /// A watch event: a put or a deletion of one key.

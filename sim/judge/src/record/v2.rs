@@ -91,11 +91,94 @@ pub enum V2Ask {
     Enable {},
     /// Disables v2 authentication.
     Disable {},
+    /// Reads a key, or a directory with all its descendants.
+    GetRecursive {
+        /// Key or directory to read.
+        key: Text,
+    },
+    /// Waits for the next change of a key or of any descendant, or until the call times out.
+    WatchRecursive {
+        /// Key or directory to watch.
+        key: Text,
+    },
+    /// Returns the first change of a key (`waitIndex=1`), and waits for it if there has been none.
+    WatchHistory {
+        /// Key to watch.
+        key: Text,
+    },
+    /// Deletes a key or a directory.
+    Delete {
+        /// Key or directory to delete.
+        key: Text,
+        /// Whether the request may delete a directory with all its descendants.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        recursive: bool,
+    },
+    /// Reads a user's roles.
+    UserGet {
+        /// Name of the user.
+        name: Text,
+    },
+    /// Lists all users.
+    UserList {},
+    /// Grants some roles to a user, and then revokes some.
+    UserUpdate {
+        /// Name of the user.
+        name: Text,
+        /// Roles to grant.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        grant: Vec<Text>,
+        /// Roles to revoke.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        revoke: Vec<Text>,
+    },
+    /// Reads a role's patterns.
+    RoleGet {
+        /// Name of the role.
+        role: Text,
+    },
+    /// Lists all roles.
+    RoleList {},
+    /// Grants some patterns to a role, and then revokes some. Without any pattern, the request creates the role.
+    RoleUpdate {
+        /// Name of the role.
+        role: Text,
+        /// Patterns to grant for reading.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        grant_read: Vec<Text>,
+        /// Patterns to grant for writing.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        grant_write: Vec<Text>,
+        /// Patterns to revoke for reading.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        revoke_read: Vec<Text>,
+        /// Patterns to revoke for writing.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        revoke_write: Vec<Text>,
+    },
 }
 
 impl V2Ask {
-    /// Returns whether the request is read-only: a get or a watch.
+    /// Returns whether the request is read-only.
     pub fn is_read(&self) -> bool {
-        matches!(self, V2Ask::Get { .. } | V2Ask::Watch { .. })
+        use V2Ask::{Get, GetRecursive, RoleGet, RoleList, UserGet, UserList};
+        self.is_watch()
+            || matches!(
+                self,
+                Get { .. }
+                    | GetRecursive { .. }
+                    | UserGet { .. }
+                    | UserList {}
+                    | RoleGet { .. }
+                    | RoleList {}
+            )
+    }
+
+    /// Returns whether the request waits for a change.
+    pub fn is_watch(&self) -> bool {
+        matches!(
+            self,
+            V2Ask::Watch { .. } | V2Ask::WatchRecursive { .. } | V2Ask::WatchHistory { .. }
+        )
     }
 }

@@ -4,7 +4,6 @@
 //! no further checks. The file reader runs this validation and adds the event's position in the file to the error. The
 //! checker runs it for histories that were built in memory.
 
-use super::FaultEvent;
 use crate::property::Property;
 use crate::record::operations::leaf_ops;
 use crate::record::{
@@ -136,7 +135,7 @@ impl EventValidator {
             HistoryEventKind::Signed(signed) => self.on_signed(signed),
             HistoryEventKind::Committed { entry } => self.on_committed(entry),
             HistoryEventKind::Fault { what } => {
-                self.may_fork |= FaultEvent::parse(what).survivor().is_some();
+                self.may_fork |= what.borrowed().survivor().is_some();
                 Ok(())
             }
             HistoryEventKind::Reached { index, .. } if *index > self.committed => invalid(

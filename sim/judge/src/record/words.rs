@@ -2,9 +2,10 @@
 
 use crate::record::{
     Compare, Grant, GrantKind, LeaseExpiryDetails, Op, Outcome, ReceivedWatchEvent,
-    RefreshedOrExpiredToken, Reply, ReturnedKeyValue, V2Ask, WatchCallResult,
+    RefreshedOrExpiredToken, Reply, ReturnedKeyValue, V2Ask, WatchCallResult, WatchRequest,
 };
 use crate::support::abbreviate::abbreviated;
+use crate::text::Text;
 use serde_json::json;
 
 /// Maximum number of key-value pairs that the description of one response shows.
@@ -64,10 +65,7 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::Downgrade {} => "downgrade",
         Op::Watch { .. } => "watch",
         Op::V2 { .. } => "v2",
-        Op::V2Extended(_) => "v2-extended",
-        Op::PutWith { .. } => "put-with",
-        Op::GetWith { .. } => "get-with",
-        Op::WatchWith { .. } => "watch-with",
+
         Op::Leader { .. } => "leader",
         Op::Observe { .. } => "observe",
         Op::Status {} => "status",
@@ -82,10 +80,10 @@ pub fn op_name(op: &Op) -> &'static str {
 /// Describes an operation with its arguments and options, such as `put k`.
 pub fn describe_op(op: &Op) -> String {
     let options = match op {
-        Op::PutWith { options, .. } => json!(options),
-        Op::WatchWith { options, .. } => json!(options),
-        Op::GetWith {
-            options,
+        Op::Put { options, .. } if op.has_options() => json!(options),
+        Op::Watch(watch) if op.has_options() => json!(watch.options),
+        Op::Get {
+            options: Some(options),
             limit,
             revision,
             ..
@@ -113,7 +111,7 @@ pub fn describe_op(op: &Op) -> String {
 
 #[expect(clippy::too_many_lines, reason = "lists every operation")]
 fn describe_without_options(op: &Op) -> String {
-    let kind = op_name(op).trim_end_matches("-with");
+    let kind = op_name(op);
     match op {
         Op::Login { user, .. }
         | Op::UserAdd { user, .. }
@@ -132,11 +130,11 @@ fn describe_without_options(op: &Op) -> String {
             key,
             range_end,
         } => format!("{kind} {role} {}", range(key, range_end)),
-        Op::Put { key, lease, .. } | Op::PutWith { key, lease, .. } => match lease {
+        Op::Put { key, lease, .. } => match lease {
             0 => format!("{kind} {}", range(key, "")),
             _ => format!("{kind} {} with lease {lease}", range(key, "")),
         },
-        Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
+        Op::Get { key, range_end, .. } => {
             let local = if op.is_local() { "serializable " } else { "" };
             format!("{local}{kind} {}", range(key, range_end))
         }
@@ -145,9 +143,7 @@ fn describe_without_options(op: &Op) -> String {
         Op::Leader { name } | Op::Observe { name, .. } => {
             format!("{kind} of {}", name.escape_debug())
         }
-        Op::Delete { key, range_end, .. }
-        | Op::Watch { key, range_end, .. }
-        | Op::WatchWith { key, range_end, .. } => {
+        Op::Delete { key, range_end, .. } | Op::Watch(WatchRequest { key, range_end, .. }) => {
             format!("{kind} {}", range(key, range_end))
         }
         Op::Txn {
@@ -176,7 +172,7 @@ fn describe_without_options(op: &Op) -> String {
         | Op::AlarmDisarm { of: member }
         | Op::MoveLeader { to: member } => format!("{kind} n{member}"),
         Op::V2 { user, ask, .. } => format!("v2 {}{}", describe_v2_request(ask), user_suffix(user)),
-        Op::V2Extended(call) => format!("v2 {}{}", call.ask.describe(), user_suffix(&call.user)),
+
         Op::Compact { revision } => format!("{kind} below revision {revision}"),
         Op::HashKvAt { revision } => format!("{kind} revision {revision}"),
         Op::AuthEnable {}
@@ -216,6 +212,13 @@ fn user_suffix(user: &str) -> String {
 
 /// Describes a request of the v2 API, such as `quorum get /k`.
 pub fn describe_v2_request(ask: &V2Ask) -> String {
+    let list = |items: &[Text]| {
+        let quoted: Vec<String> = items
+            .iter()
+            .map(|item| format!("`{}`", item.escape_debug()))
+            .collect();
+        quoted.join(" ")
+    };
     match ask {
         V2Ask::Put { key, value } => format!("put {key} = {}", value.escape_debug()),
         V2Ask::Get { key, quorum: false } => format!("get {key}"),
@@ -231,6 +234,39 @@ pub fn describe_v2_request(ask: &V2Ask) -> String {
         V2Ask::Forbid { role, pattern } => format!("forbid role {role} {pattern}"),
         V2Ask::Enable {} => "enable auth".to_owned(),
         V2Ask::Disable {} => "disable auth".to_owned(),
+        V2Ask::GetRecursive { key } => format!("recursive get {key}"),
+        V2Ask::WatchRecursive { key } => format!("recursive watch {key}"),
+        V2Ask::WatchHistory { key } => format!("watch {key} from index 1"),
+        V2Ask::Delete { key, recursive } => match recursive {
+            true => format!("recursive delete {key}"),
+            false => format!("delete {key}"),
+        },
+        V2Ask::UserGet { name } => format!("get user {name}"),
+        V2Ask::UserList {} => "list users".to_owned(),
+        V2Ask::UserUpdate {
+            name,
+            grant,
+            revoke,
+        } => format!(
+            "update user {name}: grant [{}], revoke [{}]",
+            list(grant),
+            list(revoke)
+        ),
+        V2Ask::RoleGet { role } => format!("get role {role}"),
+        V2Ask::RoleList {} => "list roles".to_owned(),
+        V2Ask::RoleUpdate {
+            role,
+            grant_read,
+            grant_write,
+            revoke_read,
+            revoke_write,
+        } => format!(
+            "update role {role}: grant read [{}] and write [{}], revoke read [{}] and write [{}]",
+            list(grant_read),
+            list(grant_write),
+            list(revoke_read),
+            list(revoke_write)
+        ),
     }
 }
 
@@ -238,7 +274,7 @@ pub fn describe_v2_request(ask: &V2Ask) -> String {
 fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> String {
     let compares = compare
         .iter()
-        .map(|compare| range(&compare.key, compare.range_end()));
+        .map(|compare| range(&compare.key, &compare.range_end));
     let compares = compares.map(|key| format!("compare {key}"));
     let inner: Vec<String> = compares.chain(ops.map(describe_op)).collect();
     if inner.is_empty() {
@@ -256,7 +292,7 @@ pub fn reply(reply: &Reply) -> String {
     }
     if let Some(ttl) = reply.ttl {
         parts.push(format!("{ttl} s"));
-        parts.extend((reply.count != 0).then(|| format!("{} s left", reply.count)));
+        parts.extend((reply.remaining_ttl != 0).then(|| format!("{} s left", reply.remaining_ttl)));
     }
     if let Some(succeeded) = reply.succeeded {
         let branch = if succeeded { "success" } else { "failure" };
@@ -274,16 +310,18 @@ pub fn reply(reply: &Reply) -> String {
     if pairs.len() > PAIRS_SHOWN {
         parts.push("…".to_owned());
     }
-    match (reply.names.is_empty(), parts.last_mut()) {
-        (true, _) => {}
-        (false, Some(last)) if !pairs.is_empty() => {
-            *last += &format!(" ({})", reply.names.join(", "))
-        }
-        (false, _) => parts.push(reply.names.join(" ")),
+    let leases = reply.leases.iter().map(|lease| format!("lease {lease}"));
+    let details = Vec::from_iter(leases.chain(reply.more.then(|| "more".to_owned())));
+    if let Some(last) = parts.last_mut().filter(|_| !details.is_empty()) {
+        *last += &format!(" ({})", details.join(", "));
     }
-    if reply.count != 0 && reply.ttl.is_none() {
-        parts.push(format!("count {}", reply.count));
-    }
+    parts.extend((!reply.names.is_empty()).then(|| reply.names.join(" ")));
+    parts.extend(reply.stream_error.as_ref().map(String::from));
+    parts.extend(reply.healthy.then(|| "healthy".to_owned()));
+    parts.extend((reply.count != 0).then(|| format!("count {}", reply.count)));
+    parts.extend(
+        (reply.applied_index != 0).then(|| format!("applied index {}", reply.applied_index)),
+    );
     parts.extend(reply.watched.as_deref().map(watched));
     if reply.revision != 0 {
         parts.push(format!("revision {}", reply.revision));

@@ -107,12 +107,7 @@ mod tests {
                 client: "alice".into(),
                 member: 3,
                 token: None,
-                op: Box::new(Op::Put {
-                    key: key.into(),
-                    value: "1".into(),
-                    prev_kv: false,
-                    lease: 0,
-                }),
+                op: Box::new(Op::put(key, "1")),
             },
         };
         History {

@@ -16,6 +16,7 @@ pub(crate) mod keys;
 pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod members;
+pub(crate) mod replay_rule;
 pub(crate) mod tokens;
 pub(crate) mod v2;
 pub(crate) mod watches;

@@ -11,7 +11,7 @@ use super::problem::{
 };
 use super::solve::NonLinearizabilityProof;
 use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
-use crate::generic::linearizability::Budget;
+use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::calls::NEVER;
 use crate::record::words;

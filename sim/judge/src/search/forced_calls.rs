@@ -9,7 +9,7 @@ use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
 use super::slice::CallsOnOneUserOrRole;
 use super::state::CallsToLinearize;
-use crate::generic::linearizability::Budget;
+use crate::linearizability::Budget;
 
 /// Step limit for one trial search. Each trial tests whether a linearization exists without one particular auth change
 /// of unknown outcome. If a trial reaches this limit, nothing is concluded about that change.

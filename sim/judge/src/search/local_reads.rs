@@ -7,7 +7,7 @@
 use super::calls::ObservedCall;
 use super::solve::{LinearizationResult, solve};
 use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
-use crate::generic::linearizability::Budget;
+use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
 /// Limit on the number of serializable reads that are added to the linearization search one by one.

@@ -16,7 +16,7 @@ use super::problem::{
 use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
 use super::state::CallsToLinearize;
-use crate::generic::linearizability::Budget;
+use crate::linearizability::Budget;
 use crate::record::operations::leaf_ops;
 use crate::record::{Op, SimpleTokenSettings};
 use std::collections::BTreeSet;

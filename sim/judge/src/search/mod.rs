@@ -40,7 +40,7 @@ pub(crate) use verdicts::{
     is_client_only,
 };
 
-pub use crate::generic::linearizability::Budget;
+pub use crate::linearizability::Budget;
 
 use crate::record::History;
 use solve::{LinearizationResult, solve};

@@ -9,7 +9,7 @@ use super::problem::{
 };
 use super::slice::CallsOnOneUserOrRole;
 use super::state::CallsToLinearize;
-use crate::generic::linearizability::Budget;
+use crate::linearizability::Budget;
 
 /// Step limit for the first attempt of the main linearization search, which covers the whole history. If the attempt
 /// reaches this limit, the search restarts and tries its candidate calls in a different order.

@@ -163,10 +163,7 @@ impl SyntheticWorkload {
         };
         let read = get(key.clone(), false);
         let txn = |equals, success, failure| Op::Txn {
-            compare: vec![Compare {
-                key: key.clone(),
-                equals,
-            }],
+            compare: vec![Compare::equals(key.clone(), equals)],
             success,
             failure,
         };
@@ -261,6 +258,7 @@ fn put(key: &Text, value: &Text, prev_kv: bool) -> Op {
         value: value.clone(),
         prev_kv,
         lease: 0,
+        options: Default::default(),
     }
 }
 
@@ -273,6 +271,7 @@ fn get(key: Text, serializable: bool) -> Op {
         revision: 0,
         count_only: false,
         in_parts: false,
+        options: None,
     }
 }
 
@@ -286,5 +285,6 @@ fn get_prefix(role: &Text, limit: u8, revision: i64, count_only: bool) -> Op {
         revision,
         count_only,
         in_parts: false,
+        options: None,
     }
 }

@@ -4,7 +4,7 @@ use super::step::{Importance, Participant, RaceStep};
 use super::subjects::RaceSubjects;
 use gatehouse_judge::calls::Call;
 use gatehouse_judge::record::{
-    CallStage, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, IssuedJwt, Op, Outcome,
+    CallStage, EntryAppliedEvent, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -82,7 +82,7 @@ impl<'h> CallScan<'_, 'h> {
             HistoryEventKind::Installed(snapshot) => {
                 self.set_applied(snapshot.member, snapshot.index)
             }
-            HistoryEventKind::Fault { what } if FaultEvent::parse(what).survivor().is_some() => {
+            HistoryEventKind::Fault { what } if what.borrowed().survivor().is_some() => {
                 self.entries.clear();
                 None
             }
@@ -393,8 +393,7 @@ fn describe_op(op: &Op) -> String {
 
 fn returns_previous_values(op: &Op) -> bool {
     match op {
-        _ if let Some(put) = op.as_put() => put.prev_kv,
-        Op::Delete { prev_kv, .. } => *prev_kv,
+        Op::Put { prev_kv, .. } | Op::Delete { prev_kv, .. } => *prev_kv,
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).any(returns_previous_values),

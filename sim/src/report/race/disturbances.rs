@@ -247,12 +247,16 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
                 (role, text, Importance::Disturbance)
             }
             // The member's own event follows.
-            HistoryEventKind::Fault { what } if is_restart(what) && !started.is_empty() => {
+            _ if matches!(
+                fault,
+                Some(FaultEvent::Restart { .. } | FaultEvent::RestartWithoutData { .. })
+            ) && !started.is_empty() =>
+            {
                 continue;
             }
             HistoryEventKind::Fault { what } => {
-                let (label, importance) = classify_fault(what);
-                (label, what.clone(), importance)
+                let (label, importance) = classify_fault(what.borrowed());
+                (label, what.to_string(), importance)
             }
             _ => continue,
         };
@@ -284,15 +288,8 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     steps
 }
 
-fn is_restart(what: &str) -> bool {
-    matches!(
-        FaultEvent::parse(what),
-        FaultEvent::Restart { .. } | FaultEvent::RestartWithoutData { .. }
-    )
-}
-
-fn classify_fault(what: &str) -> (&'static str, Importance) {
-    match FaultEvent::parse(what) {
+fn classify_fault(fault: FaultEvent<&str>) -> (&'static str, Importance) {
+    match fault {
         FaultEvent::Stall(stall) if stall.crashes => ("crashes", Importance::Cause),
         FaultEvent::Stall(_) => ("stalls", Importance::Cause),
         FaultEvent::ForceNewCluster { .. } => ("new cluster", Importance::Decision),

@@ -236,12 +236,7 @@ fn object(op: &Op) -> Option<(&'static str, &str)> {
 }
 
 fn writes_any(op: &Op, keys: &BTreeSet<&str>) -> bool {
-    leaf_ops(op).any(|op| match op {
-        Op::Delete { key, .. } => keys.contains(key.as_str()),
-        _ => op
-            .as_put()
-            .is_some_and(|put| keys.contains(put.key.as_str())),
-    })
+    leaf_ops(op).any(|op| matches!(op, Op::Put { key, .. } | Op::Delete { key, .. } if keys.contains(key.as_str())))
 }
 
 pub(super) fn annotations(

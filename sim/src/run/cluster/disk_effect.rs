@@ -18,7 +18,7 @@ pub(crate) enum DiskEffect {
 }
 
 impl DiskEffect {
-    pub(super) fn start_event(self, member: u64) -> FaultEvent<'static> {
+    pub(super) fn start_event(self, member: u64) -> FaultEvent<&'static str> {
         match self {
             DiskEffect::PowerCut(operations) => {
                 FaultEvent::PowerCutScheduled { member, operations }
@@ -44,7 +44,7 @@ impl DiskEffect {
     }
 
     /// Returns the event for the end of the last effect of this kind.
-    pub(super) fn end_event(self, member: u64) -> Option<FaultEvent<'static>> {
+    pub(super) fn end_event(self, member: u64) -> Option<FaultEvent<&'static str>> {
         match self {
             DiskEffect::PowerCut(_) => None,
             DiskEffect::Errors(..) => Some(FaultEvent::DiskMended { member }),

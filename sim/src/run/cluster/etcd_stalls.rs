@@ -103,7 +103,7 @@ impl StallInjector {
         let ms = rng(self.seed, &stall.site, member << 32 | stall.pass).between(ms.low, ms.high);
         // `explore` lists the sites with stalls of no length.
         if ms > 0 || *crash {
-            let fault = StallFault::new(member, &stall.site, ms, *crash);
+            let fault = StallFault::new(member, stall.site.as_str(), ms, *crash);
             self.recorder.fault(FaultEvent::Stall(fault));
         }
         self.recorder.note_stall(stall);

@@ -53,7 +53,7 @@ pub(super) struct SimulatedMember {
     /// The fault that silences the machine while it has no power.
     pub(super) power_outage: Mutex<Option<LinkFaultId>>,
     /// The event of a boot that is due although the member is out of service.
-    pub(super) extra_boot: Mutex<Option<FaultEvent<'static>>>,
+    pub(super) extra_boot: Mutex<Option<FaultEvent<&'static str>>>,
     pub(super) disk_activity_at_boot: Mutex<DiskActivity>,
     /// Whether the member takes no part in the run. This is the case if its data is corrupt or lost (see `disks.rs`),
     /// or if it was removed from the cluster. It is also the case for a spare machine that has not been started.

@@ -27,7 +27,7 @@ impl MessageFaults {
         })
     }
 
-    pub(super) fn start_event(&self) -> FaultEvent<'static> {
+    pub(super) fn start_event(&self) -> FaultEvent<&'static str> {
         FaultEvent::Garble {
             lost: self.rates.lost,
             twice: self.rates.twice,

@@ -202,7 +202,7 @@ impl SimulatedCluster {
     }
 
     /// Records a fault. The mirror records its own, because it must say which cluster they hit.
-    fn record(&self, event: FaultEvent<'_>) {
+    fn record(&self, event: FaultEvent<&str>) {
         if !matches!(self.kind, MemberKind::Unobserved(_)) {
             self.recorder.fault(event);
         }

@@ -31,7 +31,7 @@ impl NetworkEffect {
     }
 
     /// Returns the events for the start and the end.
-    pub(super) fn events(&self) -> (FaultEvent<'_>, FaultEvent<'_>) {
+    pub(super) fn events(&self) -> (FaultEvent<&str>, FaultEvent<&str>) {
         match *self {
             NetworkEffect::Cut(ref links) => {
                 let links = &links.description;
@@ -42,7 +42,7 @@ impl NetworkEffect {
                 FaultEvent::Rejoin { member },
             ),
             NetworkEffect::Slow(ref links, ms) => {
-                let (links, low_ms, high_ms) = (&links.description, ms.low, ms.high);
+                let (links, low_ms, high_ms) = (links.description.as_str(), ms.low, ms.high);
                 let start = FaultEvent::Slow {
                     links,
                     low_ms,

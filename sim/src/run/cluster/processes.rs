@@ -82,13 +82,13 @@ impl SimulatedCluster {
         self.machine(member).start();
     }
 
-    fn extra_boot(&self, member: u64) -> MutexGuard<'_, Option<FaultEvent<'static>>> {
+    fn extra_boot(&self, member: u64) -> MutexGuard<'_, Option<FaultEvent<&'static str>>> {
         let event = self.server(member).extra_boot.lock();
         event.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Lets a member that is out of service boot once more when its outages end. `event` records that boot.
-    pub(crate) fn allow_extra_boot(&self, member: u64, event: FaultEvent<'static>) {
+    pub(crate) fn allow_extra_boot(&self, member: u64, event: FaultEvent<&'static str>) {
         *self.extra_boot(member) = Some(event);
     }
 

@@ -152,7 +152,7 @@ impl Injection<'_> {
         }
     }
 
-    async fn start_in_time(&self, member: u64, outage: EffectId, event: FaultEvent<'static>) {
+    async fn start_in_time(&self, member: u64, outage: EffectId, event: FaultEvent<&'static str>) {
         if let Some(duration) = self.duration {
             sleep(duration).await;
             let cluster = &self.context.cluster;

@@ -143,10 +143,22 @@ fn of_order(plan: &Plan, race: &Race<'_>, order: &RaceOrder) -> Vec<Condition> {
             }
         }
         // A barrier cannot end while an entry is held, so it must end before that entry is committed.
-        match event.letter() {
-            'A' if order.has("Ak") => add(call, Point::At(HeldAt::Arrival), &awaited(position + 1)),
-            'C' if order.has("sC") && order.has("kA") => until.push((call, Milestone::AtCheck)),
-            'c' if order.has("Ca") && order.has("cC") => {
+        match *event {
+            RaceEvent::CHANGE_APPLIED
+                if order.precedes(RaceEvent::CHANGE_APPLIED, RaceEvent::CALL_CHECKED) =>
+            {
+                add(call, Point::At(HeldAt::Arrival), &awaited(position + 1))
+            }
+            RaceEvent::CHANGE_COMMITTED
+                if order.precedes(RaceEvent::CALL_SENT, RaceEvent::CHANGE_COMMITTED)
+                    && order.precedes(RaceEvent::CALL_CHECKED, RaceEvent::CHANGE_APPLIED) =>
+            {
+                until.push((call, Milestone::AtCheck))
+            }
+            RaceEvent::CALL_COMMITTED
+                if order.precedes(RaceEvent::CHANGE_COMMITTED, RaceEvent::CALL_APPLIED)
+                    && order.precedes(RaceEvent::CALL_COMMITTED, RaceEvent::CHANGE_COMMITTED) =>
+            {
                 until.push((change, Milestone::Stage(CallStage::Checked)));
             }
             _ => {}

@@ -197,12 +197,7 @@ impl LivenessCheckClient {
             None => "liveness".to_owned(),
             Some(user) => user.key.clone(),
         };
-        let put = Op::Put {
-            key: key.into(),
-            value: format!("n{}", self.member).into(),
-            prev_kv: false,
-            lease: 0,
-        };
+        let put = Op::put(key, format!("n{}", self.member));
         loop {
             let mut token = None;
             if let Some(user) = self.user.clone() {
@@ -358,6 +353,7 @@ fn get_all(serializable: bool) -> Op {
         revision: 0,
         count_only: false,
         in_parts: false,
+        options: None,
     }
 }
 

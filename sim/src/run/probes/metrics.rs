@@ -239,15 +239,14 @@ fn counted_for_call(op: &Op, reply: &Reply) -> Vec<(&'static str, usize)> {
     let own = match op {
         Op::Health {
             probe: HealthProbe::Health,
-        } => return vec![("etcd_server_health_success", reply.names.len())],
+        } => return vec![("etcd_server_health_success", usize::from(reply.healthy))],
         Op::Health {
             probe: HealthProbe::Readyz | HealthProbe::Livez,
         } => return vec![("etcd_server_healthchecks_total", 1)],
-        Op::Health { .. } | Op::V2 { .. } | Op::V2Extended(_) => return Vec::new(),
+        Op::Health { .. } | Op::V2 { .. } => return Vec::new(),
         Op::Get {
             in_parts: false, ..
-        }
-        | Op::GetWith { .. } => {
+        } => {
             vec![
                 ("etcd_mvcc_range_total", 1),
                 ("etcd_server_range_duration_seconds_count", 1),

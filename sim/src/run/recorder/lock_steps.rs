@@ -78,6 +78,7 @@ fn operation(op: &state::TxnOp) -> Option<Op> {
             value: text(&put.value),
             prev_kv: put.prev_kv,
             lease: put.lease,
+            options: Default::default(),
         },
         state::TxnOp::Range(range) => Op::Get {
             key: text(&range.range.key),
@@ -87,6 +88,7 @@ fn operation(op: &state::TxnOp) -> Option<Op> {
             revision: range.revision,
             count_only: range.count_only,
             in_parts: false,
+            options: None,
         },
         state::TxnOp::DeleteRange(delete) => deletion(delete),
         state::TxnOp::Txn(txn) => return transaction(txn),
@@ -113,8 +115,5 @@ fn compare(compare: &state::Compare) -> Option<Compare> {
     };
     let is_known =
         compare.relation == state::CompareOperator::Equal && compare.range.range_end.is_empty();
-    is_known.then(|| Compare {
-        key: text(&compare.range.key),
-        equals,
-    })
+    is_known.then(|| Compare::equals(text(&compare.range.key), equals))
 }

@@ -222,11 +222,10 @@ impl HistoryRecorder {
     }
 
     /// Logs a fault and records its description in the history.
-    pub(crate) fn fault(&self, fault: FaultEvent<'_>) {
-        let what = fault.to_string();
+    pub(crate) fn fault(&self, fault: FaultEvent<&str>) {
         // Users filter the log by this target, so it must not depend on the module's path.
-        tracing::info!(target: "gatehouse_sim::recorder", fault = %what);
-        self.event(HistoryEventKind::Fault { what });
+        tracing::info!(target: "gatehouse_sim::recorder", %fault);
+        self.event(fault.into());
     }
 
     /// Records that the outcome of `call` differed from the scenario's expectation.

@@ -1,7 +1,7 @@
 //! Gives a call a revision, limit, TTL or lease ID at the edge of its valid range, or beyond it.
 
 use crate::rng::Rng;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// Replaces one of the numbers in `op`, if it has any.
 pub(in crate::fuzz) fn set_extreme_argument(op: &mut Op, rng: &mut Rng) {
@@ -15,12 +15,15 @@ pub(in crate::fuzz) fn set_extreme_argument(op: &mut Op, rng: &mut Rng) {
 fn numbers(op: &mut Op) -> Vec<&mut i64> {
     match op {
         Op::Get {
-            limit, revision, ..
-        } => vec![limit, revision],
-        Op::GetWith {
             limit,
             revision,
-            options,
+            options: None,
+            ..
+        } => vec![limit, revision],
+        Op::Get {
+            limit,
+            revision,
+            options: Some(options),
             ..
         } => vec![
             limit,
@@ -30,13 +33,12 @@ fn numbers(op: &mut Op) -> Vec<&mut i64> {
             &mut options.min_create_revision,
             &mut options.max_create_revision,
         ],
-        Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. } => {
+        Op::Watch(WatchRequest { start_revision, .. }) => {
             vec![start_revision]
         }
         Op::Compact { revision } | Op::HashKvAt { revision } => vec![revision],
         Op::LeaseGrant { lease, ttl } => vec![lease, ttl],
         Op::Put { lease, .. }
-        | Op::PutWith { lease, .. }
         | Op::LeaseRevoke { lease }
         | Op::LeaseKeepAlive { lease }
         | Op::LeaseTimeToLive { lease, .. } => vec![lease],

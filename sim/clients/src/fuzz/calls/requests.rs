@@ -5,7 +5,7 @@ use crate::plan::TXN_OPS_MAX;
 use crate::rng::Rng;
 use gatehouse_judge::record::{
     Compare, CompareOperatorKind, CompareTargetValue, GetOptions, Op, PutOptions, SortBy,
-    WatchOptions,
+    WatchOptions, WatchRequest,
 };
 use gatehouse_judge::text::Text;
 
@@ -78,15 +78,8 @@ impl RequestGenerator {
             true => Text::default(),
             false => format!("{}{}", self.value(), "x".repeat(width.unwrap_or(0))).into(),
         };
-        if options == PutOptions::default() {
-            return Op::Put {
-                key,
-                value,
-                prev_kv,
-                lease,
-            };
-        }
-        Op::PutWith {
+
+        Op::Put {
             key,
             value,
             prev_kv,
@@ -111,6 +104,7 @@ impl RequestGenerator {
                 revision,
                 count_only,
                 in_parts,
+                options: None,
             };
         }
         let fields = [
@@ -119,7 +113,7 @@ impl RequestGenerator {
             SortBy::ModRevision,
             SortBy::Value,
         ];
-        let options = Box::new(GetOptions {
+        let options = Some(Box::new(GetOptions {
             sort_by: if rng.chance(0.5) {
                 rng.one_of(&fields)
             } else {
@@ -131,13 +125,15 @@ impl RequestGenerator {
             max_mod_revision: self.revision(0.12, rng),
             min_create_revision: self.revision(0.12, rng),
             max_create_revision: self.revision(0.12, rng),
-        });
-        Op::GetWith {
+        }));
+        Op::Get {
             key,
             range_end,
             serializable,
             limit,
             revision,
+            count_only: false,
+            in_parts: false,
             options,
         }
     }
@@ -179,12 +175,8 @@ impl RequestGenerator {
         let (first, lease) = (rng.one_of(&self.keys), self.lease(rng));
         let most = TXN_OPS_MAX as u64;
         let count = rng.logarithmic(4, most).min(rng.logarithmic(4, most));
-        let puts = (0..count).map(|number| Op::Put {
-            key: format!("{first}-{number}").into(),
-            value: self.value(),
-            prev_kv: false,
-            lease,
-        });
+        let puts = (0..count)
+            .map(|number| Op::leased_put(format!("{first}-{number}"), self.value(), lease));
         txn(Vec::new(), [puts.collect(), Vec::new()])
     }
 
@@ -233,19 +225,19 @@ impl RequestGenerator {
             5 => {
                 let (relation, operand) =
                     (CompareOperatorKind::Equals, CompareTargetValue::Version(0));
-                compare.push(Compare::new(
-                    key.into(),
-                    range_end.into(),
-                    relation,
+                compare.push(Compare {
+                    key: key.into(),
+                    range_end: range_end.into(),
+                    operator: relation,
                     operand,
-                ));
+                });
                 return txn(compare, branches);
             }
             _ => {
                 let mut inner = self.nested_access(key, range_end, depth - 1, rng);
                 if let Op::Get { in_parts, .. } = &mut inner {
                     *in_parts = false;
-                } else if matches!(inner, Op::WatchWith { .. }) {
+                } else if matches!(inner, Op::Watch { .. }) {
                     return inner;
                 }
                 branches[usize::from(rng.chance(0.3))].push(inner);
@@ -253,13 +245,8 @@ impl RequestGenerator {
             }
         };
         match &mut op {
-            Op::Put { key: own, .. } | Op::PutWith { key: own, .. } => *own = key.into(),
+            Op::Put { key: own, .. } => *own = key.into(),
             Op::Get {
-                key: own,
-                range_end: end,
-                ..
-            }
-            | Op::GetWith {
                 key: own,
                 range_end: end,
                 ..
@@ -269,11 +256,11 @@ impl RequestGenerator {
                 range_end: end,
                 ..
             }
-            | Op::WatchWith {
+            | Op::Watch(WatchRequest {
                 key: own,
                 range_end: end,
                 ..
-            } => (*own, *end) = (key.into(), range_end.into()),
+            }) => (*own, *end) = (key.into(), range_end.into()),
             _ => {}
         }
         op
@@ -296,13 +283,13 @@ impl RequestGenerator {
             twin,
             twin_behind: !twin && rng.chance(0.6),
         };
-        Op::WatchWith {
+        Op::Watch(WatchRequest {
             key,
             range_end,
             start_revision: self.revision(0.5, rng),
             for_ms,
             options,
-        }
+        })
     }
 
     fn compare(&self, rng: &mut Rng) -> Compare {
@@ -320,7 +307,12 @@ impl RequestGenerator {
             CompareOperatorKind::Greater,
             CompareOperatorKind::Less,
         ];
-        Compare::new(key, range_end, rng.one_of(&relations), operand)
+        Compare {
+            key,
+            range_end,
+            operator: rng.one_of(&relations),
+            operand,
+        }
     }
 
     /// Returns a revision for a request. With probability `chance`, the result is one of the revisions at which the

@@ -92,12 +92,7 @@ pub(super) fn deletion_during_defragmentation(plan: &mut Plan, rng: &mut Rng) {
 
 /// Returns `rounds` transactions that each create [`KEYS`] keys, attached to `lease` unless that is 0.
 fn fill(rounds: u64, lease: i64) -> Vec<PlanStep> {
-    let put = |key: u64| Op::Put {
-        key: format!("k{key}").as_str().into(),
-        value: "v".into(),
-        prev_kv: false,
-        lease,
-    };
+    let put = |key: u64| Op::leased_put(format!("k{key}").as_str(), "v", lease);
     let txn = |round| plain_txn((round * KEYS..(round + 1) * KEYS).map(put).collect());
     (0..rounds).map(txn).map(PlanStep::plain).collect()
 }

@@ -41,11 +41,7 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(1_000));
     let rounds = rng.between(10, 20);
-    let delete = Op::Delete {
-        key: "k0".into(),
-        range_end: "".into(),
-        prev_kv: false,
-    };
+    let delete = Op::delete("k0", "");
     let compact = Op::Compact {
         revision: revision_after(rounds + 1),
     };

@@ -189,12 +189,7 @@ impl Generator {
             2 => Op::LeaseRevoke { lease },
             3 => Op::LeaseKeepAlive { lease },
             4 => Op::LeaseTimeToLive { lease, keys: true },
-            5 => Op::Put {
-                key: self.key().into(),
-                value: self.requests.value(),
-                prev_kv: false,
-                lease,
-            },
+            5 => Op::leased_put(self.key(), self.requests.value(), lease),
             6 => Op::Compact {
                 revision: self.rng.one_of(&[-1, 0, self.model.compacted, i64::MAX]),
             },

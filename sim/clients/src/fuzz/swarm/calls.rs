@@ -161,7 +161,7 @@ impl Generator {
     pub(super) fn write_during(&mut self, call: &mut Call) -> Option<()> {
         let watch = call.step.op.as_watch();
         let watch = watch.filter(|_| self.target.has(Feature::Simulation))?;
-        let range = KeyRange::new(watch.key, watch.range_end);
+        let range = KeyRange::new(&watch.key, &watch.range_end);
         let keys = Vec::from_iter(KEYS.into_iter().filter(|key| range.contains(key)));
         let is_useful = self.model.allows(&call.user, &call.step.op);
         let key = self.rng.pick(&keys);
@@ -296,21 +296,13 @@ impl Generator {
         if self.rng.chance(0.15) {
             (self.requests.keys, self.requests.ranges) = (vec![QUIET_KEY], vec![(QUIET_KEY, "c")]);
         }
-        match self.requests.watch(1, &mut self.rng) {
-            Op::WatchWith {
-                key,
-                range_end,
-                start_revision,
-                for_ms,
-                ..
-            } if self.rng.chance(0.15) => Op::Watch {
-                key,
-                range_end,
-                start_revision,
-                for_ms,
-            },
-            watch => watch,
+        let mut op = self.requests.watch(1, &mut self.rng);
+        if let Op::Watch(watch) = &mut op
+            && self.rng.chance(0.15)
+        {
+            watch.options = Default::default();
         }
+        op
     }
 
     /// Points the generator of key-value requests at the model's keys, leases and revisions.
@@ -374,6 +366,7 @@ impl Generator {
                 value,
                 prev_kv,
                 lease,
+                options: Default::default(),
             });
         }
         lease
@@ -489,10 +482,10 @@ impl Generator {
         let revision = match &step.op {
             Op::Compact { revision } | Op::HashKvAt { revision } => *revision,
             op => leaf_ops(op)
-                .filter_map(|op| {
-                    op.as_watch()
-                        .map(|it| it.start_revision)
-                        .or(op.as_get().map(|it| it.revision))
+                .filter_map(|op| match op {
+                    Op::Watch(watch) => Some(watch.start_revision),
+                    Op::Get { revision, .. } => Some(*revision),
+                    _ => None,
                 })
                 .max()
                 .unwrap_or(0),

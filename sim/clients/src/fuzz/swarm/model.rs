@@ -7,7 +7,7 @@ use crate::fuzz::focused_builder::ANONYMOUS;
 use crate::fuzz::ops::grant_role;
 use gatehouse_judge::KeyRange;
 use gatehouse_judge::operations::{is_auth_change, leaf_ops};
-use gatehouse_judge::record::{Grant, GrantKind, Op};
+use gatehouse_judge::record::{Grant, GrantKind, Op, WatchRequest};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const ROOT: &str = "root";
@@ -129,7 +129,7 @@ impl Model {
                 failure,
             } => (success.iter().chain(failure))
                 .flat_map(|op| self.accesses(op))
-                .chain(compare.iter().map(|it| read(&it.key, it.range_end())))
+                .chain(compare.iter().map(|it| read(&it.key, &it.range_end)))
                 .collect(),
             Op::Delete {
                 key,
@@ -146,13 +146,19 @@ impl Model {
                 of_lease(*lease, GrantKind::Read).collect()
             }
             _ if let Some(place) = op.place() => self.accesses(&place),
-            _ if let Some(put) = op.as_put() => {
-                let own = (KeyRange::new(put.key, ""), write(put.prev_kv));
-                let others = of_lease(put.lease, GrantKind::Write).filter(|it| it.0 != own.0);
+            Op::Put {
+                key,
+                prev_kv,
+                lease,
+                ..
+            } => {
+                let own = (KeyRange::new(key, ""), write(*prev_kv));
+                let others = of_lease(*lease, GrantKind::Write).filter(|it| it.0 != own.0);
                 [own.clone()].into_iter().chain(others).collect()
             }
-            _ if let Some(get) = op.as_get() => vec![read(get.key, get.range_end)],
-            _ if let Some(watch) = op.as_watch() => vec![read(watch.key, watch.range_end)],
+            Op::Get { key, range_end, .. } | Op::Watch(WatchRequest { key, range_end, .. }) => {
+                vec![read(key, range_end)]
+            }
             _ => Vec::new(),
         }
     }
@@ -231,8 +237,10 @@ impl Model {
                 let range = KeyRange::new(key, range_end);
                 let deleted = self.keys.extract_if(.., |key, _| range.contains(key));
                 has_written |= deleted.count() > 0;
-            } else if let Some(put) = op.as_put().filter(|_| self.alarms.is_empty()) {
-                self.keys.insert(put.key.to_string(), put.lease);
+            } else if let Op::Put { key, lease, .. } = op
+                && self.alarms.is_empty()
+            {
+                self.keys.insert(key.to_string(), *lease);
                 has_written = true;
             }
         }

@@ -5,7 +5,7 @@
 
 use crate::fuzz::steps::{ANY_MEMBER, exactly, new_client};
 use crate::plan::{ClientSpec, Plan, PlanStep, RandomRange};
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// A plan may have 64 clients, and other generators add a few.
 const CLIENTS_MAX: usize = 40;
@@ -175,9 +175,7 @@ impl Script {
 /// Returns the duration of a watch or an observer.
 pub(super) fn listening_ms(op: &mut Op) -> Option<&mut u64> {
     match op {
-        Op::Watch { for_ms, .. } | Op::WatchWith { for_ms, .. } | Op::Observe { for_ms, .. } => {
-            Some(for_ms)
-        }
+        Op::Watch(WatchRequest { for_ms, .. }) | Op::Observe { for_ms, .. } => Some(for_ms),
         _ => None,
     }
 }

@@ -10,7 +10,7 @@ use crate::plan::{
     ProviderTokenFlaw, RandomRange,
 };
 use crate::rng::Rng;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// Probability that a generated plan that uses JWTs also rotates the JWT keys during the run.
 const SEED_SHARE: f64 = 0.3;
@@ -175,12 +175,13 @@ fn invalid_token_user(verifiers: &[u64], rng: &mut Rng) -> ClientSpec {
 /// Returns a client that watches `key` during a JWT key rotation. The rotation removes the key that signed the
 /// client's token.
 fn watcher(name: &str, key: &str) -> ClientSpec {
-    let watch = Op::Watch {
+    let watch = Op::Watch(WatchRequest {
         key: key.into(),
         range_end: "".into(),
         start_revision: 0,
         for_ms: DURATION_MS,
-    };
+        options: Default::default(),
+    });
     let steps = vec![provider_token(USER), PlanStep::plain(watch)];
     new_client(name, ANY_MEMBER, steps)
 }

@@ -4,7 +4,7 @@ use super::key_rotation::{KEY, USER, provider_token};
 use crate::fuzz::steps::{ANY_MEMBER, after, new_client};
 use crate::plan::{ClientSpec, Plan, PlanStep};
 use crate::rng::Rng;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// Name of the election for which the clients compete.
 const ELECTION: &str = "expiry";
@@ -26,12 +26,13 @@ pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
 
 fn clients(rng: &mut Rng) -> [ClientSpec; 4] {
     let (name, lease) = (|| ELECTION.into(), LEASE + 1);
-    let watch = Op::Watch {
+    let watch = Op::Watch(WatchRequest {
         key: rng.one_of(&[KEY, KEY, "never-written"]).into(),
         range_end: "".into(),
         start_revision: 0,
         for_ms: WAIT_MS,
-    };
+        options: Default::default(),
+    });
     let observe = Op::Observe {
         name: name(),
         for_ms: WAIT_MS,

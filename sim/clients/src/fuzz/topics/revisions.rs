@@ -10,7 +10,7 @@ use crate::fuzz::steps::{after, repeated};
 use crate::plan::RelativeRevision::{self, Compacted, Latest};
 use crate::plan::{EtcdLimit, MemberSelector, PlanStep};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Op, PutOptions, WatchOptions};
+use gatehouse_judge::record::{Op, PutOptions, WatchOptions, WatchRequest};
 
 /// Length of a watch of old events, in milliseconds. etcd sends those every 100 ms.
 const CATCH_UP_MS: u64 = 150;
@@ -98,7 +98,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
             (5, duration_ms / 2),
         ]);
         let mut watch = wide_watch(&requests, duration_ms - start_ms + 300, rng);
-        if let Op::WatchWith { start_revision, .. } = &mut watch {
+        if let Op::Watch(WatchRequest { start_revision, .. }) = &mut watch {
             *start_revision = first;
         }
         let watcher = builder.add_client("root", builder.random_member(rng), Vec::new());
@@ -121,13 +121,13 @@ pub(in crate::fuzz) fn add_slow_watcher(builder: &mut SingleFeaturePlanBuilder, 
         twin_behind: true,
         ..WatchOptions::default()
     };
-    let mut watch = PlanStep::plain(Op::WatchWith {
+    let mut watch = PlanStep::plain(Op::Watch(WatchRequest {
         key: "a".into(),
         range_end: "z".into(),
         start_revision: 0,
         for_ms: unread_ms + 1_600,
         options,
-    });
+    }));
     watch.when.unread_ms = Some(unread_ms);
     builder
         .add_client("root", builder.random_member(rng), Vec::new())
@@ -141,7 +141,7 @@ pub(in crate::fuzz) fn add_slow_watcher(builder: &mut SingleFeaturePlanBuilder, 
         ignore_value: true,
         ignore_lease: false,
     };
-    let again = Op::PutWith {
+    let again = Op::Put {
         key: "large".into(),
         value: "".into(),
         prev_kv: false,
@@ -173,13 +173,13 @@ pub(in crate::fuzz) fn add_slow_watcher(builder: &mut SingleFeaturePlanBuilder, 
             prev_kv: true,
             ..WatchOptions::default()
         };
-        let watch = Op::WatchWith {
+        let watch = Op::Watch(WatchRequest {
             key: "large".into(),
             range_end: "".into(),
             start_revision: 1,
             for_ms: CATCH_UP_MS,
             options,
-        };
+        });
         steps.insert(2, PlanStep::plain(watch));
     }
     builder
@@ -212,12 +212,12 @@ fn compaction(rng: &mut Rng) -> PlanStep {
 /// Returns a watch with random options, usually of all keys and with others on its stream.
 fn wide_watch(requests: &RequestGenerator, for_ms: u64, rng: &mut Rng) -> Op {
     let mut watch = requests.watch(for_ms, rng);
-    if let Op::WatchWith {
+    if let Op::Watch(WatchRequest {
         key,
         range_end,
         options,
         ..
-    } = &mut watch
+    }) = &mut watch
         && rng.chance(0.8)
     {
         (*key, *range_end) = ("a".into(), "z".into());

@@ -6,7 +6,7 @@ use crate::fuzz::ops::{login_as, password, plain_put, revoke_role, serializable_
 use crate::fuzz::steps::after;
 use crate::plan::{FaultKind, LinkDirection, MaxStaleness, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Op, V2Ask, WatchOptions};
+use gatehouse_judge::record::{Op, V2Ask, WatchOptions, WatchRequest};
 
 /// The fault begins after the clients' logins.
 const FAULT_AT_MS: u64 = 600;
@@ -151,11 +151,11 @@ fn fault(lagging: u64, rng: &mut Rng) -> FaultKind {
 }
 
 fn watch(for_ms: u64) -> Op {
-    Op::WatchWith {
+    Op::Watch(WatchRequest {
         key: "b".into(),
         range_end: "".into(),
         start_revision: 0,
         for_ms,
         options: WatchOptions::default(),
-    }
+    })
 }

@@ -10,7 +10,7 @@ use crate::fuzz::ops::{
 use crate::fuzz::steps::{ANY_MEMBER, LEADER, after, login_step, new_client, repeated};
 use crate::plan::{FaultKind, MemberSelector, PlanStep};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Op, PutOptions};
+use gatehouse_judge::record::{Op, PutOptions, WatchRequest};
 
 /// Duration of a watch, in milliseconds. The last writes come after its duplicate is cancelled halfway, and are overdue
 /// before it ends.
@@ -44,7 +44,7 @@ pub(in crate::fuzz) fn add_watches(builder: &mut SingleFeaturePlanBuilder, rng: 
         steps.extend([pause, after(0, WATCH_ROUND_MS, plain_get("a"))]);
         for _ in 0..4 {
             let mut watch = after(0, 20, requests.watch(WATCH_MS, rng));
-            if let Op::WatchWith { start_revision, .. } = &mut watch.op {
+            if let Op::Watch(WatchRequest { start_revision, .. }) = &mut watch.op {
                 let near = rng.one_of(&[compacted, revision]) + rng.one_of(&[-1, 0, 0, 1, 3]);
                 *start_revision = if rng.chance(0.2) { 0 } else { near };
             }
@@ -116,7 +116,7 @@ fn lease_life(lease: i64, rng: &mut Rng) -> Vec<PlanStep> {
         let write = match rng.between(1, 10) {
             1 => plain_delete(&key),
             2 => leased_put(&key, 0),
-            3 => Op::PutWith {
+            3 => Op::Put {
                 key: key.into(),
                 value: "same lease".into(),
                 prev_kv: false,

@@ -5,7 +5,7 @@ use super::workload::{anonymous_step, password_id, put};
 use crate::fuzz::steps::{ANY_MEMBER, new_client};
 use crate::plan::{ClientSpec, Plan, PlanStep, RandomRange};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Op, V2Ask, V2ExtendedAsk, V2ExtendedCall};
+use gatehouse_judge::record::{Op, V2Ask};
 use gatehouse_judge::text::Text;
 use std::collections::BTreeSet;
 
@@ -20,14 +20,6 @@ const USERS: [&str; 3] = ["root", "alice", "bob"];
 /// Role names. `root` sorts last, because the server appends it to the roles of the user `root`, and counts the sorting
 /// of a list as a change.
 const ROLES: [&str; 6] = ["editor", "editor", "reader", "reader", "guest", "root"];
-
-/// A v2 request of either set.
-enum AnyV2Ask {
-    Basic(V2Ask),
-    Extended(V2ExtendedAsk),
-}
-
-use AnyV2Ask::{Basic, Extended};
 
 /// Fills the empty `plan` with a set-up and clients.
 pub(in crate::fuzz) fn plan(mut plan: Plan, rng: &mut Rng) -> Plan {
@@ -94,35 +86,26 @@ impl V2RequestGenerator<'_> {
             (true, _) => self.key_request(user),
             (false, 1..=4) => self.user_request(),
             (false, 5..=8) => self.role_request(),
-            (false, _) if self.rng.chance(0.7) => Basic(V2Ask::Enable {}),
-            (false, _) => Basic(V2Ask::Disable {}),
+            (false, _) if self.rng.chance(0.7) => V2Ask::Enable {},
+            (false, _) => V2Ask::Disable {},
         };
-        let is_watch = matches!(
-            request,
-            Basic(V2Ask::Watch { .. })
-                | Extended(
-                    V2ExtendedAsk::WatchRecursive { .. } | V2ExtendedAsk::WatchHistory { .. }
-                )
-        );
+        let is_watch = request.is_watch();
         let password = match user {
             "" => Text::default(),
             user => password_id(user, self.password_number()),
         };
         let user = user.into();
-        let mut step = PlanStep::plain(match request {
-            Basic(ask) => Op::V2 {
-                user,
-                password,
-                ask,
-            },
-            Extended(ask) => Op::V2Extended(V2ExtendedCall::new(user, password, ask)),
+        let mut step = PlanStep::plain(Op::V2 {
+            user,
+            password,
+            ask: request,
         });
         step.when.after_ms = Some(RandomRange { low: 0, high: 10 });
         step.when.timeout_ms = Some(if is_watch { 200 } else { 7_000 });
         step
     }
 
-    fn key_request(&mut self, user: &str) -> AnyV2Ask {
+    fn key_request(&mut self, user: &str) -> V2Ask {
         let kind = self.rng.between(1, 12);
         let recursive = self.rng.chance(0.4);
         // With `--v2-auth=receiver`, a listing also shows the keys that the caller may not read, as in etcd.
@@ -136,58 +119,58 @@ impl V2RequestGenerator<'_> {
             false => Text::from(path),
         };
         match kind {
-            1..=4 => Basic(put(&key, &mut self.value_counter)),
-            5 | 6 => Extended(V2ExtendedAsk::Delete { key, recursive }),
-            7 if recursive => Extended(V2ExtendedAsk::WatchRecursive { key }),
-            7 => Basic(V2Ask::Watch { key }),
-            12 if !recursive => Extended(V2ExtendedAsk::WatchHistory { key }),
-            _ if recursive => Extended(V2ExtendedAsk::GetRecursive { key }),
-            _ => Basic(V2Ask::Get {
+            1..=4 => put(&key, &mut self.value_counter),
+            5 | 6 => V2Ask::Delete { key, recursive },
+            7 if recursive => V2Ask::WatchRecursive { key },
+            7 => V2Ask::Watch { key },
+            12 if !recursive => V2Ask::WatchHistory { key },
+            _ if recursive => V2Ask::GetRecursive { key },
+            _ => V2Ask::Get {
                 key,
                 quorum: kind == 8,
-            }),
+            },
         }
     }
 
-    fn user_request(&mut self) -> AnyV2Ask {
+    fn user_request(&mut self) -> V2Ask {
         let user = self.rng.one_of(&USERS);
         let name = user.into();
         match self.rng.between(1, 12) {
             // A new password of `root` would end the administration for the rest of the plan.
-            1..=4 if user == "root" => Basic(self.put_user(user, 1)),
+            1..=4 if user == "root" => self.put_user(user, 1),
             1..=4 => {
                 let number = self.password_number();
-                Basic(self.put_user(user, number))
+                self.put_user(user, number)
             }
-            5 => Basic(V2Ask::UserDelete { name }),
-            6 => Extended(V2ExtendedAsk::UserGet { name }),
-            7 => Extended(V2ExtendedAsk::UserList {}),
-            _ => Extended(V2ExtendedAsk::UserUpdate {
+            5 => V2Ask::UserDelete { name },
+            6 => V2Ask::UserGet { name },
+            7 => V2Ask::UserList {},
+            _ => V2Ask::UserUpdate {
                 name,
                 grant: self.sorted_list(1, Self::role),
                 revoke: self.sorted_list(1, Self::role),
-            }),
+            },
         }
     }
 
-    fn role_request(&mut self) -> AnyV2Ask {
+    fn role_request(&mut self) -> V2Ask {
         let role = self.role();
         match self.rng.between(1, 12) {
-            1..=3 => Basic(V2Ask::Role {
+            1..=3 => V2Ask::Role {
                 role,
                 read: self.sorted_list(4, Self::any_pattern),
                 write: self.sorted_list(4, Self::any_pattern),
-            }),
-            4 => Basic(V2Ask::RoleDelete { role }),
-            5 => Extended(V2ExtendedAsk::RoleGet { role }),
-            6 => Extended(V2ExtendedAsk::RoleList {}),
-            _ => Extended(V2ExtendedAsk::RoleUpdate {
+            },
+            4 => V2Ask::RoleDelete { role },
+            5 => V2Ask::RoleGet { role },
+            6 => V2Ask::RoleList {},
+            _ => V2Ask::RoleUpdate {
                 role,
                 grant_read: self.sorted_list(2, Self::any_pattern),
                 grant_write: self.sorted_list(2, Self::any_pattern),
                 revoke_read: self.sorted_list(2, Self::any_pattern),
                 revoke_write: self.sorted_list(2, Self::any_pattern),
-            }),
+            },
         }
     }
 

@@ -5,7 +5,7 @@ use crate::fuzz::ops::password;
 use crate::fuzz::steps::new_client;
 use crate::plan::{ClientSpec, MemberRole, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Op, V2Ask, V2ExtendedAsk, V2ExtendedCall};
+use gatehouse_judge::record::{Op, V2Ask};
 use gatehouse_judge::text::Text;
 
 const KEYS: [&str; 3] = ["/a", "/ab", "/b"];
@@ -96,15 +96,11 @@ pub(in crate::fuzz) fn workload(
 fn client(name: &str, mut steps: Vec<PlanStep>, rng: &mut Rng) -> ClientSpec {
     let high = rng.one_of(&PAUSES_MS);
     for step in &mut steps {
-        if let Op::V2 {
-            user,
-            password,
-            ask: V2Ask::Watch { key },
-        } = step.op.clone()
+        if let Op::V2 { ask, .. } = &mut step.op
+            && let V2Ask::Watch { key } = ask.clone()
             && rng.chance(0.4)
         {
-            let ask = V2ExtendedAsk::WatchHistory { key };
-            step.op = Op::V2Extended(V2ExtendedCall::new(user, password, ask));
+            *ask = V2Ask::WatchHistory { key };
         }
         step.when.after_ms = Some(RandomRange { low: 0, high });
         // Long enough to outlast some faults.

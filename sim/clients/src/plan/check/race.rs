@@ -44,11 +44,7 @@ impl Plan {
         let Some(race) = self.racing_steps() else {
             return invalid(field, "[race] must name two steps, in `from` and `until`");
         };
-        // A call can be answered without a check or a log entry.
-        let name = order.to_string();
-        let is_lacking = |group: &&str| !name.contains(|it| group.contains(it));
-        let lacking = String::from_iter(["k", "K", "ca", "CA"].into_iter().filter(is_lacking));
-        if race.orders_of(|it| !lacking.contains(it)).contains(order) {
+        if race.allows(order) {
             return Ok(());
         }
         let (call, change, first) = (race.call.label, race.change.label, &race.orders()[0]);

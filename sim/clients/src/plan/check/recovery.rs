@@ -21,10 +21,7 @@ impl Plan {
             1 if kinds().any(loses_store) => {
                 "force-new-cluster cannot be used with disk-rot or disk-loss, which could destroy the only member"
             }
-            1 if ops.any(|op| {
-                matches!(op, Op::V2 { .. } | Op::V2Extended(_)) || op.place().is_some()
-            }) =>
-            {
+            1 if ops.any(|op| matches!(op, Op::V2 { .. }) || op.place().is_some()) => {
                 "force-new-cluster cannot be used with v2 calls, locks or elections: the checker cannot follow them \
                  into the new cluster"
             }

@@ -44,6 +44,7 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     }
     if when.keep_stream
         && (when.in_flight.is_some()
+            || step.op.has_options()
             || !matches!(step.op, Op::LeaseKeepAlive { .. } | Op::Watch { .. }))
     {
         let problem = "needs a `watch`, or a `lease-keep-alive` without `in_flight`";

@@ -6,7 +6,7 @@
 
 use super::value::{CheckResult, invalid};
 use gatehouse_judge::KeyRange;
-use gatehouse_judge::record::{NormalisedWatch, Op};
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// Maximum number of comparisons in a transaction. The same limit applies to the number of operations in each branch.
 /// The value equals the server's default limit.
@@ -29,6 +29,19 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     | Op::Resign { lease: 0, .. } = op
     {
         return invalid(format!("{field}, lease"), "must not be 0");
+    }
+    if let Op::Get {
+        count_only,
+        in_parts,
+        options: Some(_),
+        ..
+    } = op
+        && (*count_only || *in_parts)
+    {
+        return invalid(
+            format!("{field}, options"),
+            "cannot be used with count_only or in_parts",
+        );
     }
     if let Some(watch) = op.as_watch() {
         return check_watch(field, watch);
@@ -71,8 +84,8 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     Ok(())
 }
 
-fn check_watch(field: &str, watch: NormalisedWatch<'_>) -> CheckResult {
-    let (key, range_end, for_ms) = (watch.key, watch.range_end, watch.for_ms);
+fn check_watch(field: &str, watch: &WatchRequest) -> CheckResult {
+    let (key, range_end, for_ms) = (&watch.key, &watch.range_end, watch.for_ms);
     if key.is_empty() || KeyRange::new(key, range_end).is_empty() {
         return invalid(
             format!("{field}, key"),

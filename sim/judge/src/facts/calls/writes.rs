@@ -146,11 +146,13 @@ impl DefiniteOrIndeterminateWrite<'_> {
 /// it is unknown which branch of a transaction ran, so the writes of both branches are appended.
 fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<KeyOrLeaseMutation>) {
     match op {
-        _ if let Some(put) = op.as_put() => {
+        Op::Put {
+            key, value, lease, ..
+        } => {
             effects.push(KeyOrLeaseMutation::Put {
-                key: put.key.clone(),
-                value: put.value.clone(),
-                lease: put.lease,
+                key: key.clone(),
+                value: value.clone(),
+                lease: *lease,
             });
         }
         Op::Delete { key, range_end, .. } if reply.is_none_or(|reply| reply.count > 0) => {

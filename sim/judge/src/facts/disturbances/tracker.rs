@@ -92,7 +92,7 @@ impl<'h> ClusterStabilityTracker<'h> {
         &mut self,
         at_us: u64,
         what: &'h HistoryEventKind,
-        fault: Option<FaultEvent<'h>>,
+        fault: Option<FaultEvent<&'h str>>,
     ) {
         self.now_us = at_us;
         match what {
@@ -261,7 +261,7 @@ impl<'h> ClusterStabilityTracker<'h> {
         )
     }
 
-    fn observe_fault(&mut self, fault: FaultEvent<'h>) {
+    fn observe_fault(&mut self, fault: FaultEvent<&'h str>) {
         use ActiveFault::{Cut, Garble, Latency, Loss, Member, Mirror, Slow, Unknown};
         use FaultEvent as E;
         use MemberFault::{DiskFails, DiskFull, DiskSlow, DiskStall, Down, Isolated, Paused};

@@ -9,7 +9,7 @@ use crate::model::Refusal;
 use crate::model::reply_comparison::{replies_match, replies_match_despite_ties};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{CommittedEntry, HistoryEventKind, Op, Reply};
+use crate::record::{CommittedEntry, GetOptions, HistoryEventKind, Op, Reply};
 use std::collections::BTreeMap;
 
 /// A committed entry, with the result of applying it.
@@ -107,7 +107,7 @@ fn proposals<'h>(timeline: &Timeline<'h>) -> Vec<Proposal<'h>> {
     let proposals = calls.values().filter(may_have_entry).map(|call| Proposal {
         call: *call,
         user: (call.token.and_then(|token| users.get(&token))).map_or("", |user| user),
-        logged: (call.op.place().unwrap_or_else(|| call.op.clone())).in_shortest_form(),
+        logged: as_logged(call.op.place().unwrap_or_else(|| call.op.clone())),
     });
     proposals.collect()
 }
@@ -217,4 +217,20 @@ pub(crate) fn is_same_result(call: &Call<'_>, expected: &Result<Reply, Refusal>)
             replies_match(op, &actual, expected)
         }
     }
+}
+
+/// Removes empty options from reads, because a log entry does not show them.
+fn as_logged(mut op: Op) -> Op {
+    match &mut op {
+        Op::Get { options, .. } => drop(options.take_if(|it| **it == GetOptions::default())),
+        Op::Txn {
+            success, failure, ..
+        } => {
+            for inner in success.iter_mut().chain(failure) {
+                *inner = as_logged(inner.clone());
+            }
+        }
+        _ => {}
+    }
+    op
 }

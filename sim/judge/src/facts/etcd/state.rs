@@ -47,7 +47,8 @@ impl ClusterState {
 
     /// Returns whether etcd accepts `entry`, whose request is `op`.
     pub(super) fn decide(&self, entry: &CommittedEntry, op: &Op) -> Result<(), Refusal> {
-        let needs_space = |op: &Op| op.is_put() || matches!(op, Op::LeaseGrant { .. });
+        let needs_space =
+            |op: &Op| matches!(op, Op::Put { .. }) || matches!(op, Op::LeaseGrant { .. });
         if self.has_alarm() && leaf_ops(op).any(needs_space) {
             return Err(Refusal::NoSpace);
         }

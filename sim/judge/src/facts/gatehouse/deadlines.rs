@@ -358,7 +358,7 @@ mod tests {
                 leader: true,
             },
         );
-        for what in faults.split("; ").map(str::to_owned) {
+        for what in faults.split("; ").map(Box::from) {
             push(10_000_000, HistoryEventKind::Fault { what });
         }
         push(11_000_000, HistoryEventKind::Healed);

@@ -30,10 +30,7 @@ pub(crate) fn headline(
         "" => "an anonymous client's".to_owned(),
         user => format!("{}'s", user.escape_debug()),
     };
-    let (member, kind) = (
-        call.member,
-        words::op_name(call.op).trim_end_matches("-with"),
-    );
+    let (member, kind) = (call.member, words::op_name(call.op));
     match violation_kind {
         ViolationKind::Allowed => format!("n{member} wrongly allowed {possessive} {kind}"),
         ViolationKind::Refused => format!("n{member} wrongly refused {possessive} {kind}"),

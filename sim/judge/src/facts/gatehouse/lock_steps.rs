@@ -5,7 +5,7 @@
 
 use super::{AgreedLogEntry, ClientCall, GatehouseFacts, HistoryEventNumberAndTime};
 use crate::record::calls::Call;
-use crate::record::{Compare, CompareTargetValue, Op};
+use crate::record::{Compare, CompareOperatorKind, CompareTargetValue, Op};
 
 impl<'h> Call<'h> {
     /// Returns the name of the real client if this call is an internal request that a member made to execute that
@@ -48,12 +48,16 @@ impl<'h> Call<'h> {
                 [
                     Compare {
                         key: compared,
-                        equals: CompareTargetValue::ModRevision(revision),
+                        range_end: compared_end,
+                        operator: CompareOperatorKind::Equals,
+                        operand: CompareTargetValue::ModRevision(revision),
                     },
                 ],
                 [Op::Delete { key, range_end, .. }],
                 [],
-            ) if key == compared && range_end.is_empty() => Some((key, *revision)),
+            ) if key == compared && range_end.is_empty() && compared_end.is_empty() => {
+                Some((key, *revision))
+            }
             _ => None,
         }
     }

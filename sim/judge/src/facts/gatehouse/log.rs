@@ -474,9 +474,5 @@ fn is_same(one: &EntryAppliedEvent, other: &EntryAppliedEvent) -> bool {
 /// Normally `kind` must equal the name that history files use for the operation. The entry of a login can also have
 /// etcd's name `authenticate`.
 fn has_kind(op: &Op, kind: &str) -> bool {
-    words::op_name(op) == kind
-        || matches!(
-            (op, kind),
-            (Op::Login { .. }, "authenticate") | (Op::PutWith { .. }, "put")
-        )
+    words::op_name(op) == kind || matches!((op, kind), (Op::Login { .. }, "authenticate"))
 }

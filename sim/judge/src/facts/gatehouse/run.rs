@@ -89,16 +89,12 @@ impl<'h> ClientCall<'h> {
     /// Returns the error with which the member ended a Watch or Observe stream that it had opened.
     pub(crate) fn stream_error(&self) -> Option<&str> {
         let reply = self.reply()?;
-        let is_stream = self.op.is_watch() || matches!(self.op, Op::Observe { .. });
+
         let cancellation = reply
             .watched
             .as_ref()
             .and_then(|watched| watched.ended.as_deref());
-        cancellation.or(reply
-            .names
-            .first()
-            .map(|error| error.as_str())
-            .filter(|_| is_stream))
+        cancellation.or(reply.stream_error.as_deref())
     }
 
     /// Whether the call's response must match the state from which the member says it answered the call.

@@ -103,9 +103,8 @@ impl Keyspace {
         // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
         self.check_each(op, &|op| match op {
-            _ if let Some(put) = op.as_put()
-                && (put.options.ignore_value || put.options.ignore_lease)
-                && self.pair(put.key).is_none() =>
+            Op::Put { key, options, .. }
+                if (options.ignore_value || options.ignore_lease) && self.pair(key).is_none() =>
             {
                 Err(Refusal::KeyNotFound)
             }
@@ -114,9 +113,8 @@ impl Keyspace {
         // Only in a transaction is a negative revision an old one, and not the current one (etcd's `checkRange`).
         let is_too_old = |at| matches!(op, Op::Txn { .. }) && at != 0 && at < self.compacted;
         self.check_each(op, &|op| match op {
-            _ if op.as_get().is_some_and(|get| is_too_old(get.revision)) => Err(Refusal::Compacted),
-            _ if let Some(get) = op.as_get() => self.check_readable(get.revision),
-            Op::HashKvAt { revision } => self.check_readable(*revision),
+            Op::Get { revision, .. } if is_too_old(*revision) => Err(Refusal::Compacted),
+            Op::Get { revision, .. } | Op::HashKvAt { revision } => self.check_readable(*revision),
             Op::Compact { revision } if *revision > self.revision => Err(Refusal::FutureRevision),
             Op::Leader { name } if self.holder(name).is_none() => Err(Refusal::NobodyElected),
             Op::Compact { revision } if *revision <= self.compacted => Err(Refusal::Compacted),
@@ -191,35 +189,6 @@ impl Keyspace {
         };
         reply.revision = self.revision;
         reply
-    }
-
-    /// Executes the range read `op` and returns its response. The response header is not filled in.
-    pub(super) fn get(&self, op: &Op) -> Reply {
-        let Op::Get {
-            key,
-            range_end,
-            limit,
-            revision,
-            count_only,
-            ..
-        } = op
-        else {
-            return self.select(op);
-        };
-        let at = if *revision > 0 { *revision } else { i64::MAX };
-        let found = self.pairs(key, range_end, at);
-        let count = i64::try_from(found.len()).unwrap_or(i64::MAX);
-        let most = match usize::try_from(*limit) {
-            _ if *count_only => 0,
-            Ok(limit) if limit > 0 => limit,
-            _ => usize::MAX,
-        };
-        let kvs = found.into_iter().take(most).cloned().collect();
-        Reply {
-            kvs,
-            count,
-            ..Reply::default()
-        }
     }
 
     /// Returns the current key-value pair of `key`, or `None` if the key does not exist.

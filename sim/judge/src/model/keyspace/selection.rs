@@ -5,29 +5,31 @@ use crate::record::{GetOptions, Op, Reply, ReturnedKeyValue, SortBy};
 use crate::text::Text;
 
 impl Keyspace {
-    /// Executes a range read that has filters or a sort order, and returns its response. The response header is not
+    /// Executes a range read, and returns its response. The response header is not
     /// filled in. The response's `count` is the number of keys in the whole range, before the filters and the limit are
     /// applied.
-    pub(super) fn select(&self, op: &Op) -> Reply {
-        let Op::GetWith {
+    pub(in crate::model) fn get(&self, op: &Op) -> Reply {
+        let Op::Get {
             key,
             range_end,
             limit,
             revision,
+            count_only,
             options,
             ..
         } = op
         else {
             return Reply::default();
         };
+        let (has_details, options) = (
+            options.is_some(),
+            options.as_deref().copied().unwrap_or_default(),
+        );
         let at = if *revision > 0 { *revision } else { i64::MAX };
         let found = self.pairs(key, range_end, at);
         let count = i64::try_from(found.len()).unwrap_or(i64::MAX);
-        let mut kvs: Vec<ReturnedKeyValue> = found
-            .into_iter()
-            .filter(|pair| is_wanted(options, pair))
-            .cloned()
-            .collect();
+        let mut kvs = found;
+        kvs.retain(|pair| !count_only && is_wanted(&options, pair));
         kvs.sort_by(|a, b| {
             let (a, b) = if options.descending { (b, a) } else { (a, b) };
             match options.sort_by {
@@ -42,15 +44,16 @@ impl Keyspace {
         if let Ok(most @ 1..) = usize::try_from(*limit) {
             kvs.truncate(most);
         }
+        let mut kvs = Vec::from_iter(kvs.into_iter().cloned());
         if options.keys_only {
             kvs.iter_mut().for_each(|pair| pair.value = Text::default());
         }
-        let leases = kvs.iter().map(|pair| self.leases.of(&pair.key));
-        let names = GetOptions::names(*revision, leases, kvs.len() < wanted);
+        let current = kvs.iter().filter(|_| has_details && *revision == 0);
         Reply {
+            leases: current.map(|pair| self.leases.of(&pair.key)).collect(),
+            more: has_details && kvs.len() < wanted,
             kvs,
             count,
-            names,
             ..Reply::default()
         }
     }

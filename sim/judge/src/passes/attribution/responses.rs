@@ -111,12 +111,8 @@ fn disputed_keys(actual: &Reply, expected: &Reply) -> Vec<String> {
             .kvs
             .iter()
             .map(|kv| (&*kv.key, &*kv.value, kv.mod_revision));
-        // Beside pairs, the names describe their leases.
-        let names = reply
-            .names
-            .iter()
-            .filter(|_| reply.kvs.is_empty())
-            .map(|name| (&**name, "", 0));
+
+        let names = reply.names.iter().map(|name| (&**name, "", 0));
         let nested = reply.responses.iter().flat_map(versions);
         pairs.chain(names).chain(nested).collect()
     }

@@ -172,11 +172,7 @@ fn revision_after(indexed: &CallFacts<'_>, call: &Call<'_>) -> Option<i64> {
 
 /// Returns key-value operations with the same effects as the lease, lock or election call `call`.
 fn stand_ins(indexed: &CallFacts<'_>, call: &Call<'_>) -> Vec<Op> {
-    let delete = |key: &Text, range_end: Text| Op::Delete {
-        key: key.clone(),
-        range_end,
-        prev_kv: false,
-    };
+    let delete = |key: &Text, range_end: Text| Op::delete(key.clone(), range_end);
     let txn = |compare, success| Op::Txn {
         compare,
         success,
@@ -187,12 +183,7 @@ fn stand_ins(indexed: &CallFacts<'_>, call: &Call<'_>) -> Vec<Op> {
         .iter()
         .filter(|write| write.call.number == call.number);
     let stand_ins = writes.map(|write| match &write.effect {
-        KeyOrLeaseMutation::Put { key, value, .. } => Op::Put {
-            key: key.clone(),
-            value: value.clone(),
-            prev_kv: false,
-            lease: 0,
-        },
+        KeyOrLeaseMutation::Put { key, value, .. } => Op::put(key.clone(), value.clone()),
         KeyOrLeaseMutation::Delete { key, range_end } => delete(key, range_end.clone()),
         // A revocation deletes each key whose current value was written with the lease.
         KeyOrLeaseMutation::Revoke { lease } => {
@@ -203,10 +194,8 @@ fn stand_ins(indexed: &CallFacts<'_>, call: &Call<'_>) -> Vec<Op> {
             let pairs: BTreeSet<(&Text, &Text)> =
                 puts.map(|(_, key, value, _)| (key, value)).collect();
             let deletions = pairs.into_iter().map(|(key, value)| {
-                let has_value = Compare {
-                    key: key.clone(),
-                    equals: CompareTargetValue::Value(value.clone()),
-                };
+                let has_value =
+                    Compare::equals(key.clone(), CompareTargetValue::Value(value.clone()));
                 txn(vec![has_value], vec![delete(key, Text::default())])
             });
             txn(Vec::new(), deletions.collect())

@@ -41,6 +41,7 @@ use crate::rules::locks::observers::ElectionObserveRpcChecker;
 use crate::rules::locks::queues::LockQueueChecker;
 use crate::rules::members::recovery::ForceNewClusterRecovery;
 use crate::rules::members::{decision_records, probes, snapshots, stalls};
+use crate::rules::replay_rule::ReplayRule;
 use crate::rules::watches::delivery::WatchChecker;
 use crate::rules::{access, audit, errors, keys, leases, locks, members, tokens, v2, workloads};
 use crate::search;
@@ -179,29 +180,26 @@ fn check_log(part: &Part<'_>, coverage: &mut RuleCoverage) -> (Verdict, RevokedA
     stalls::check(&evidence, &mut findings);
     let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
     let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
-    let mut watches = WatchChecker::of(&evidence);
-    let mut queues = LockQueueChecker::of(&evidence, &mut findings);
-    let mut observers = ElectionObserveRpcChecker::of(&evidence);
-    let mut backups = RunningBackupChecker::of(&evidence);
-    let mut cluster_errors = ClusterErrorChecker::of(&evidence);
-    let mut streams = ContinuedStreamChecker::of(&evidence);
     let mut missing = MissingPermissions::of(&evidence);
+    let mut rules: [&mut dyn ReplayRule; _] = [
+        &mut view_reads,
+        &mut rejections,
+        &mut ClusterErrorChecker::of(&evidence),
+        &mut WatchChecker::of(&evidence),
+        &mut ElectionObserveRpcChecker::of(&evidence),
+        &mut RunningBackupChecker::of(&evidence),
+        &mut ContinuedStreamChecker::of(&evidence),
+        &mut missing,
+        &mut LockQueueChecker::of(&evidence, &mut findings),
+    ];
     let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
-        view_reads.visit_state(pass, indices.clone(), findings);
-        rejections.visit_state(pass, indices.clone(), findings);
-        cluster_errors.visit_state(pass, indices.clone(), findings);
-        watches.visit_state(pass, indices.clone());
-        observers.visit_state(pass, indices.clone());
-        backups.visit_state(pass, indices.clone());
-        streams.visit_state(pass, indices.clone());
-        missing.visit_state(pass, indices.clone());
-        queues.visit_state(pass, indices, findings);
+        for rule in &mut rules {
+            rule.visit_state(pass, indices.clone(), findings);
+        }
     });
-    view_reads.finish(&pass, &mut findings);
-    watches.finish(&pass, &mut findings);
-    observers.finish(&pass, &mut findings);
-    backups.finish(&pass, &mut findings);
-    streams.finish(&evidence, &mut findings);
+    for rule in rules {
+        rule.finish(&pass, &mut findings);
+    }
     members::removals::check(&evidence, &mut findings);
     members::member_status::check(&evidence, &mut findings);
     let uses = pass.uses.iter().chain(&view_reads.uses);

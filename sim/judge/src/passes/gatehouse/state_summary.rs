@@ -3,7 +3,7 @@
 use crate::facts::gatehouse::GatehouseFacts;
 use crate::model::ReferenceModel;
 use crate::passes::replay::replay;
-use crate::record::{Op, words};
+use crate::record::{Op, WatchRequest, words};
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -43,14 +43,12 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
             | Op::RevokePermission { role, .. } => {
                 self.roles.insert(role);
             }
-            Op::Put { key, .. } | Op::PutWith { key, .. } => {
+            Op::Put { key, .. } => {
                 self.keys.insert((key, ""));
             }
             Op::Get { key, range_end, .. }
-            | Op::GetWith { key, range_end, .. }
             | Op::Delete { key, range_end, .. }
-            | Op::Watch { key, range_end, .. }
-            | Op::WatchWith { key, range_end, .. } => {
+            | Op::Watch(WatchRequest { key, range_end, .. }) => {
                 self.keys.insert((key, range_end));
             }
             Op::Txn {
@@ -90,7 +88,6 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
             | Op::HashKv {}
             | Op::HashKvAt { .. }
             | Op::V2 { .. }
-            | Op::V2Extended(_)
             | Op::Leases {}
             | Op::Observe { .. }
             | Op::Status {}

@@ -14,6 +14,7 @@ use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::access::staleness::ReadAfterRevocation;
 use crate::rules::keys::range_streams::EndedRangeStream;
+use crate::rules::replay_rule::ReplayRule;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -130,80 +131,6 @@ impl ReadResponseChecker {
         }
     }
 
-    /// Checks reads against one state of the reference model. `indices` is the range of log indices that have this
-    /// state.
-    ///
-    /// Two groups of reads are checked:
-    /// - reads that were answered from this state;
-    /// - reads that should have seen this state, but were answered from an older one.
-    pub(crate) fn visit_state(
-        &mut self,
-        pass: &RaftLogReplayState<'_>,
-        indices: RangeInclusive<u64>,
-        findings: &mut CheckFindings,
-    ) {
-        let run = pass.evidence.run;
-        let justified = self
-            .unjustified_streams
-            .extract_if(.., |call, (stream, _)| {
-                *indices.start() <= stream.last_index && stream.is_justified(pass, run.call(*call))
-            });
-        self.ended_streams.extend(justified.map(|(call, _)| call));
-        let first = self
-            .served
-            .partition_point(|(index, _)| index < indices.start());
-        let last = self
-            .served
-            .partition_point(|(index, _)| index <= indices.end());
-        for at in first..last {
-            let (index, call) = self.served[at];
-            self.check_response(pass, index, run.call(call), findings);
-        }
-        for call in self
-            .outdated
-            .range(indices.clone())
-            .flat_map(|(_, calls)| calls)
-        {
-            let call = run.call(*call);
-            let here = pass.model.decide(call.caller(), call.op);
-            if let Some(violation) = attribution::outdated_read(pass, call, Some(here)) {
-                findings.record(violation);
-            }
-        }
-        for call in self.lagging.range(indices).flat_map(|(_, calls)| calls) {
-            self.stale.extend(missed_revocation(pass, run.call(*call)));
-        }
-    }
-
-    /// Reports a violation for each stale linearizable read that has not been reported yet. A read is still unreported
-    /// if the replay of the raft log stopped before the log index that the read should have seen. Also reports
-    /// the RangeStream calls that ended without a reason.
-    pub(crate) fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
-        for (number, (stream, violation)) in std::mem::take(&mut self.unjustified_streams) {
-            let call = pass.evidence.run.call(number);
-            if stream.last_index < pass.stop_index {
-                self.report(call, violation, findings);
-            } else {
-                let sentence = format!(
-                    "the error of {} cannot be checked: the log replay stopped before index {}",
-                    describe::call(call),
-                    pass.stop_index
-                );
-                findings.undecided(violation.event, sentence, vec![number]);
-            }
-        }
-        for call in self
-            .outdated
-            .range(pass.stop_index..)
-            .flat_map(|(_, calls)| calls)
-        {
-            let call = pass.evidence.run.call(*call);
-            if let Some(violation) = attribution::outdated_read(pass, call, None) {
-                findings.record(violation);
-            }
-        }
-    }
-
     /// Checks the response of a call that was answered from the state at log index `index`, without a log entry.
     fn check_response(
         &mut self,
@@ -281,6 +208,82 @@ impl ReadResponseChecker {
             self.mismatches.entry(call.number).or_insert(violation);
         } else {
             findings.record(violation);
+        }
+    }
+}
+
+impl ReplayRule for ReadResponseChecker {
+    /// Checks reads against one state of the reference model. `indices` is the range of log indices that have this
+    /// state.
+    ///
+    /// Two groups of reads are checked:
+    /// - reads that were answered from this state;
+    /// - reads that should have seen this state, but were answered from an older one.
+    fn visit_state(
+        &mut self,
+        pass: &RaftLogReplayState<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut CheckFindings,
+    ) {
+        let run = pass.evidence.run;
+        let justified = self
+            .unjustified_streams
+            .extract_if(.., |call, (stream, _)| {
+                *indices.start() <= stream.last_index && stream.is_justified(pass, run.call(*call))
+            });
+        self.ended_streams.extend(justified.map(|(call, _)| call));
+        let first = self
+            .served
+            .partition_point(|(index, _)| index < indices.start());
+        let last = self
+            .served
+            .partition_point(|(index, _)| index <= indices.end());
+        for at in first..last {
+            let (index, call) = self.served[at];
+            self.check_response(pass, index, run.call(call), findings);
+        }
+        for call in self
+            .outdated
+            .range(indices.clone())
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = run.call(*call);
+            let here = pass.model.decide(call.caller(), call.op);
+            if let Some(violation) = attribution::outdated_read(pass, call, Some(here)) {
+                findings.record(violation);
+            }
+        }
+        for call in self.lagging.range(indices).flat_map(|(_, calls)| calls) {
+            self.stale.extend(missed_revocation(pass, run.call(*call)));
+        }
+    }
+
+    /// Reports a violation for each stale linearizable read that has not been reported yet. A read is still unreported
+    /// if the replay of the raft log stopped before the log index that the read should have seen. Also reports
+    /// the RangeStream calls that ended without a reason.
+    fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+        for (number, (stream, violation)) in std::mem::take(&mut self.unjustified_streams) {
+            let call = pass.evidence.run.call(number);
+            if stream.last_index < pass.stop_index {
+                self.report(call, violation, findings);
+            } else {
+                let sentence = format!(
+                    "the error of {} cannot be checked: the log replay stopped before index {}",
+                    describe::call(call),
+                    pass.stop_index
+                );
+                findings.undecided(violation.event, sentence, vec![number]);
+            }
+        }
+        for call in self
+            .outdated
+            .range(pass.stop_index..)
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = pass.evidence.run.call(*call);
+            if let Some(violation) = attribution::outdated_read(pass, call, None) {
+                findings.record(violation);
+            }
         }
     }
 }

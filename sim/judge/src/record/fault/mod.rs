@@ -1,4 +1,4 @@
-//! The fault events of a history as data. A history stores them as text, which only this module writes and parses.
+//! The fault events of a history. A file stores them as text, which only this module writes and parses.
 //!
 //! The texts are part of the file format. If one changes, its old wording must stay in the table.
 
@@ -6,40 +6,91 @@ mod template;
 #[cfg(test)]
 mod tests;
 
+use super::words::numbers_after;
 use super::{HistoryEventKind, StallFault};
+use crate::text::Text;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::{self, Display, Formatter};
 use template::{Field, captures};
+
+/// Handles one field of a fault, by its type or by its name.
+macro_rules! field {
+    (map S, $value:ident, $convert:ident) => {
+        $convert($value)
+    };
+    (map $number:tt, $value:ident, $convert:ident) => {
+        *$value
+    };
+    (members member, $value:ident, $all:ident) => {
+        $all.push(*$value)
+    };
+    (members survivor, $value:ident, $all:ident) => {
+        $all.push(*$value)
+    };
+    (members links, $value:ident, $all:ident) => {
+        $all.extend(numbers_after("n", $value.as_ref()))
+    };
+    (members what, $value:ident, $all:ident) => {
+        $all.extend(numbers_after("n", $value.as_ref()))
+    };
+    (members $other:ident, $value:ident, $all:ident) => {
+        _ = $value
+    };
+}
 
 /// Defines [`FaultEvent`] from rows of the form `Variant { fields } = "text" | "earlier text", if condition;`. Each text
 /// names the fields in their order. The first row whose text and condition match a description decides its variant.
 macro_rules! fault_events {
     ($(
         $(#[$doc:meta])*
-        $name:ident $({ $($field:ident: $type:ty),* })? = $text:literal $(| $earlier:literal)* $(, if $condition:expr)?;
+        $name:ident $({ $($field:ident: $type:tt),* })? = $text:literal $(| $earlier:literal)* $(, if $condition:expr)?;
     )*) => {
-        /// The content of a [`HistoryEventKind::Fault`]: the start, the end or a consequence of a fault.
+        /// The content of a [`HistoryEventKind::Fault`]: the start, the end or a consequence of a fault. A history
+        /// owns the strings `S`, and all other code borrows them.
         #[derive(Clone, Copy, Debug, PartialEq)]
         #[doc(hidden)]
         #[non_exhaustive]
-        pub enum FaultEvent<'t> {
+        pub enum FaultEvent<S> {
             $($(#[$doc])* $name $({ $($field: $type),* })?,)*
             /// A goroutine of etcd sleeps.
-            Stall(StallFault<'t>),
+            Stall(StallFault<S>),
             /// A description that this version does not know.
-            Unknown(&'t str),
+            Unknown(S),
         }
 
-        impl Display for FaultEvent<'_> {
+        impl<S: Display> Display for FaultEvent<S> {
             fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
                 match self {
                     $(Self::$name $({ $($field),* })? => write!(f, $text),)*
                     Self::Stall(stall) => stall.fmt(f),
-                    Self::Unknown(text) => f.write_str(text),
+                    Self::Unknown(text) => text.fmt(f),
                 }
             }
         }
 
-        fn parse_row(text: &str) -> Option<FaultEvent<'_>> {
+        impl<S: AsRef<str>> FaultEvent<S> {
+            fn map<'s, T>(&'s self, convert: impl Fn(&'s S) -> T) -> FaultEvent<T> {
+                match self {
+                    $(Self::$name $({ $($field),* })? =>
+                        FaultEvent::$name $({ $($field: field!(map $type, $field, convert)),* })?,)*
+                    Self::Stall(it) => FaultEvent::Stall(StallFault::new(it.member, convert(&it.site), it.ms, it.crashes)),
+                    Self::Unknown(text) => FaultEvent::Unknown(convert(text)),
+                }
+            }
+
+            /// Returns the members that the fault affects.
+            pub fn members(&self) -> Vec<u64> {
+                let mut members = Vec::new();
+                match self {
+                    $(Self::$name $({ $($field),* })? => { $($(field!(members $field, $field, members);)*)? })*
+                    Self::Stall(stall) => members.push(stall.member),
+                    Self::Unknown(_) => {}
+                }
+                members
+            }
+        }
+
+        fn parse_row(text: &str) -> Option<FaultEvent<&str>> {
             None$(.or_else(|| [$text $(, $earlier)*].into_iter().find_map(|template| {
                 let [$($($field),*)?] = captures(template, text)?;
                 $($condition.then_some(())?;)?
@@ -61,9 +112,9 @@ fault_events! {
     Pause { member: u64 } = "pause n{member}";
     Resume { member: u64 } = "resume n{member}";
     /// The version takes effect at the next restart.
-    Install { version: &'t str, member: u64 } = "install version {version} at n{member}";
+    Install { version: S, member: u64 } = "install version {version} at n{member}";
     /// A delay at a named point in the member's code. It has no end event.
-    Hold { member: u64, window: &'t str, ms: u64 } = "hold n{member} in {window} for {ms} ms";
+    Hold { member: u64, window: S, ms: u64 } = "hold n{member} in {window} for {ms} ms";
     /// All members are down, and `survivor` is about to restart with `--force-new-cluster`.
     ForceNewCluster { survivor: u64 } = "force a new cluster from n{survivor}";
     /// Ends all faults except slow links. A member stays down until its `Restart`.
@@ -72,10 +123,10 @@ fault_events! {
     // The simulated network. Faults overlap, and each has its own end event. `links` is like `n1 <-> n2+n3`.
     Isolate { member: u64 } = "isolate n{member}";
     Rejoin { member: u64 } = "rejoin n{member}";
-    Cut { links: &'t str } = "cut {links}", if is_links(links);
-    Join { links: &'t str } = "join {links}", if is_links(links);
-    Slow { links: &'t str, low_ms: u64, high_ms: u64 } = "slow {links}, bursts of {low_ms} to {high_ms} ms";
-    SlowEnded { links: &'t str } = "as fast as before: {links}";
+    Cut { links: S } = "cut {links}", if is_links(links);
+    Join { links: S } = "join {links}", if is_links(links);
+    Slow { links: S, low_ms: u64, high_ms: u64 } = "slow {links}, bursts of {low_ms} to {high_ms} ms";
+    SlowEnded { links: S } = "as fast as before: {links}";
     Latency { low_ms: u64, high_ms: u64 } = "latency {low_ms} to {high_ms} ms";
     LatencyEnded = "latency as before";
     Loss { rate: f64 } = "lose {rate} of all messages";
@@ -88,8 +139,8 @@ fault_events! {
     ClockDrift { member: u64, ppm: i64 } = "clock of n{member} runs {ppm} ppm fast";
     ClockOffset { member: u64, ms: i64 } = "clock of n{member} is {ms} ms ahead";
     /// `operations` is `writes` or `syncs`.
-    DiskFails { member: u64, operations: &'t str } = "disk of n{member} fails: {operations}, all";
-    DiskFailsNext { member: u64, operations: &'t str, count: u64 } =
+    DiskFails { member: u64, operations: S } = "disk of n{member} fails: {operations}, all";
+    DiskFailsNext { member: u64, operations: S, count: u64 } =
         "disk of n{member} fails: {operations}, the next {count}";
     DiskMended { member: u64 } = "disk of n{member} mended";
     DiskFull { member: u64, free_bytes: u64 } = "disk of n{member} full but for {free_bytes} bytes";
@@ -110,11 +161,11 @@ fault_events! {
 
     // Actions of a member.
     Left { member: u64 } = "n{member} has left the cluster";
-    DidNotStart { member: u64, cause: &'t str } = "n{member} did not start: {cause}" | "n{member} stays away: {cause}";
-    StoreRotted { member: u64, cause: &'t str } = "n{member} is lost, its store has rotted: {cause}";
-    StoppedForDisk { member: u64, cause: &'t str } = "n{member} stopped for its disk: {cause}";
-    StoppedByItself { member: u64, cause: &'t str } = "n{member} stopped by itself: {cause}";
-    EtcdExited { member: u64, how: &'t str } = "n{member} {how}", if is_etcd_exit(how);
+    DidNotStart { member: u64, cause: S } = "n{member} did not start: {cause}" | "n{member} stays away: {cause}";
+    StoreRotted { member: u64, cause: S } = "n{member} is lost, its store has rotted: {cause}";
+    StoppedForDisk { member: u64, cause: S } = "n{member} stopped for its disk: {cause}";
+    StoppedByItself { member: u64, cause: S } = "n{member} stopped by itself: {cause}";
+    EtcdExited { member: u64, how: S } = "n{member} {how}", if is_etcd_exit(how);
     /// The member has truncated conflicting entries, which is normal in raft.
     TailRemoved { member: u64, first: u64, last: u64 } = "n{member} removed the log's entries {first} to {last}";
     /// The member has finished a large deletion.
@@ -123,24 +174,24 @@ fault_events! {
     LargeTransaction { member: u64, keys: u64, ms: u64 } = "n{member} read or deleted {keys} keys in {ms} ms";
 
     // The mirror and greedy clients. `what` is like `pause of the mirror`.
-    MirrorReport { text: &'t str } = "mirror: {text}";
-    MirrorFault { what: &'t str } = "{what} begins", if is_mirror_fault(what);
-    MirrorFaultEnded { what: &'t str } = "{what} ends", if is_mirror_fault(what);
-    MirrorCompaction { side: &'t str, revision: i64 } = "compact the {side} at revision {revision}";
-    HeavyUser { load: &'t str } = "a heavy user starts {load}";
-    GreedyClient { credential: &'t str, count: u64, requests: &'t str, connections: u64, member: u64 } =
+    MirrorReport { text: S } = "mirror: {text}";
+    MirrorFault { what: S } = "{what} begins", if is_mirror_fault(what);
+    MirrorFaultEnded { what: S } = "{what} ends", if is_mirror_fault(what);
+    MirrorCompaction { side: S, revision: i64 } = "compact the {side} at revision {revision}";
+    HeavyUser { load: S } = "a heavy user starts {load}";
+    GreedyClient { credential: S, count: u64, requests: S, connections: u64, member: u64 } =
         "a greedy client with {credential} starts {count} {requests} on each of {connections} connections to n{member}";
 
     // The network of a live cluster. `links` is like `n1→n2, n2→n1`, or `n1` for a user's command.
-    LivePartition { links: &'t str } = "partition {links}", if is_links(links);
-    LiveDelay { links: &'t str, ms: u64 } = "delay {links} by {ms} ms";
-    LiveHeal { links: &'t str } = "heal {links}", if is_links(links);
+    LivePartition { links: S } = "partition {links}", if is_links(links);
+    LiveDelay { links: S, ms: u64 } = "delay {links} by {ms} ms";
+    LiveHeal { links: S } = "heal {links}", if is_links(links);
     LiveHealAll = "heal all faults";
 }
 
-impl<'t> FaultEvent<'t> {
+impl<'t> FaultEvent<&'t str> {
     /// Parses a description that this version or an earlier one has written.
-    pub fn parse(text: &'t str) -> FaultEvent<'t> {
+    pub fn parse(text: &'t str) -> FaultEvent<&'t str> {
         let stall = StallFault::parse(text).map(Self::Stall);
         stall
             .or_else(|| parse_row(text))
@@ -148,9 +199,9 @@ impl<'t> FaultEvent<'t> {
     }
 
     /// Returns `None` if `event` is not a fault event.
-    pub fn of(event: &'t HistoryEventKind) -> Option<FaultEvent<'t>> {
+    pub fn of(event: &'t HistoryEventKind) -> Option<FaultEvent<&'t str>> {
         match event {
-            HistoryEventKind::Fault { what } => Some(Self::parse(what)),
+            HistoryEventKind::Fault { what } => Some(what.borrowed()),
             _ => None,
         }
     }
@@ -187,11 +238,6 @@ impl<'t> FaultEvent<'t> {
         }
     }
 
-    /// Returns the members that the fault affects.
-    pub fn members(self) -> Vec<u64> {
-        super::words::numbers_after("n", &self.to_string()).collect()
-    }
-
     /// Returns the member that is restarted with `--force-new-cluster`.
     pub fn survivor(self) -> Option<u64> {
         match self {
@@ -206,10 +252,35 @@ impl<'t> FaultEvent<'t> {
     }
 }
 
-impl From<FaultEvent<'_>> for HistoryEventKind {
-    fn from(fault: FaultEvent<'_>) -> HistoryEventKind {
-        let what = fault.to_string();
+impl From<FaultEvent<&str>> for HistoryEventKind {
+    fn from(fault: FaultEvent<&str>) -> HistoryEventKind {
+        let what = Box::new(fault.map(|it| Text::from(*it)));
         HistoryEventKind::Fault { what }
+    }
+}
+
+impl FaultEvent<Text> {
+    /// Returns the same event with borrowed strings.
+    pub fn borrowed(&self) -> FaultEvent<&str> {
+        self.map(Text::as_str)
+    }
+}
+
+impl From<&str> for Box<FaultEvent<Text>> {
+    fn from(text: &str) -> Self {
+        Box::new(FaultEvent::parse(text).map(|it| Text::from(*it)))
+    }
+}
+
+impl Serialize for FaultEvent<Text> {
+    fn serialize<W: Serializer>(&self, to: W) -> Result<W::Ok, W::Error> {
+        to.collect_str(self)
+    }
+}
+
+impl<'d> Deserialize<'d> for FaultEvent<Text> {
+    fn deserialize<D: Deserializer<'d>>(from: D) -> Result<Self, D::Error> {
+        Ok(*Box::<Self>::from(String::deserialize(from)?.as_str()))
     }
 }
 

@@ -11,6 +11,7 @@ use crate::property::Property;
 use crate::record::Outcome;
 use crate::record::operations::is_about_members;
 use crate::report::findings::CheckFindings;
+use crate::rules::replay_rule::ReplayRule;
 use std::ops::RangeInclusive;
 
 pub(crate) struct ClusterErrorChecker {
@@ -26,9 +27,11 @@ impl ClusterErrorChecker {
             unauthorised: rejected.map(|call| call.number).collect(),
         }
     }
+}
 
+impl ReplayRule for ClusterErrorChecker {
     /// `indices` are the log indices that have the state in `pass.model`.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,

@@ -11,6 +11,7 @@ use crate::facts::timeline::events;
 use crate::property::Property;
 use crate::record::{CallStage, HistoryEventKind};
 use crate::report::findings::CheckFindings;
+use crate::rules::replay_rule::ReplayRule;
 use crate::rules::tokens::provider_expiry;
 use crate::subjects::Subjects;
 use std::collections::BTreeMap;
@@ -41,12 +42,15 @@ impl ContinuedStreamChecker {
         }
         ContinuedStreamChecker(streams)
     }
+}
 
+impl ReplayRule for ContinuedStreamChecker {
     /// `indices` are the log indices that have the state in `pass.model`.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
+        _: &mut CheckFindings,
     ) {
         for (number, stream) in &mut self.0 {
             let call = pass.evidence.run.call(*number);
@@ -55,7 +59,8 @@ impl ContinuedStreamChecker {
         }
     }
 
-    pub(crate) fn finish(&self, evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
+    fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+        let evidence = pass.evidence;
         for (number, stream) in &self.0 {
             let call = evidence.run.call(*number);
             if let Some(cause) = stream.missed_end(evidence, call) {

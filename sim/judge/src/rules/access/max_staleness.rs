@@ -58,8 +58,7 @@ pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Opt
 /// Other calls must be linearizable, which is stricter.
 fn is_decided_alone(call: &Call<'_>) -> bool {
     matches!(call.outcome, Some(Outcome::Ok(_) | Outcome::Refused { .. }))
-        && (call.op.is_local()
-            || matches!(call.op, Op::Snapshot {} | Op::V2 { .. } | Op::V2Extended(_)))
+        && (call.op.is_local() || matches!(call.op, Op::Snapshot {} | Op::V2 { .. }))
 }
 
 fn has_got_keys(call: &Call<'_>) -> bool {

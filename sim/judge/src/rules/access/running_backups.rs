@@ -9,6 +9,7 @@ use crate::property::Property;
 use crate::record::{Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
+use crate::rules::replay_rule::ReplayRule;
 use crate::rules::tokens::{key_rotation, provider_expiry};
 use crate::subjects::Subjects;
 use std::collections::BTreeMap;
@@ -48,13 +49,16 @@ impl RunningBackupChecker {
         });
         RunningBackupChecker(backups.collect())
     }
+}
 
+impl ReplayRule for RunningBackupChecker {
     /// Notes which backups may continue in one state of the reference model. `indices` is the range of log indices
     /// that have this state.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
+        _: &mut CheckFindings,
     ) {
         for backup in &mut self.0 {
             let call = pass.evidence.run.call(backup.call);
@@ -67,7 +71,7 @@ impl RunningBackupChecker {
     }
 
     /// Reports the backups that ended too early or too late. Call this method after the raft log has been replayed.
-    pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         for backup in self
             .0
             .iter()

@@ -6,6 +6,8 @@ use crate::facts::gatehouse::{ClientCall, GatehouseFacts};
 use crate::model::{AuthAccounts, KeyRange, Refusal, maintenance_role_for};
 use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op, Outcome};
+use crate::report::findings::CheckFindings;
+use crate::rules::replay_rule::ReplayRule;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -31,12 +33,15 @@ impl MissingPermissions {
         }
         missing
     }
+}
 
+impl ReplayRule for MissingPermissions {
     /// A denied call changes nothing, so the state after its index is the one in which it was decided.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
+        _: &mut CheckFindings,
     ) {
         for number in self.denied.range(indices).flat_map(|(_, calls)| calls) {
             let call = pass.evidence.run.call(*number);

@@ -22,12 +22,12 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::RoleDelete { .. } => ("RoleDelete", Auth),
         Op::GrantPermission { .. } => ("RoleGrantPermission", Auth),
         Op::RevokePermission { .. } => ("RoleRevokePermission", Auth),
-        Op::Put { .. } | Op::PutWith { .. } => ("Put", Writes),
+        Op::Put { .. } => ("Put", Writes),
         Op::Delete { .. } => ("DeleteRange", Writes),
         Op::Txn { .. } if is_read(op) => ("Txn", Reads),
         Op::Txn { .. } => ("Txn", Writes),
         Op::Get { in_parts: true, .. } => ("RangeStream", Reads),
-        Op::Get { .. } | Op::GetWith { .. } => ("Range", Reads),
+        Op::Get { .. } => ("Range", Reads),
         Op::AuthStatus {} => ("AuthStatus", Reads),
         Op::UserGet { .. } => ("UserGet", Reads),
         Op::UserList {} => ("UserList", Reads),
@@ -52,7 +52,7 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => ("Alarm", Writes),
         Op::Alarms {} => ("Alarm", Reads),
         Op::Leases {} => ("LeaseLeases", Reads),
-        Op::Watch { .. } | Op::WatchWith { .. } => ("Watch", Reads),
+        Op::Watch { .. } => ("Watch", Reads),
         Op::LeaseTimeToLive { .. } => ("LeaseTimeToLive", Reads),
         Op::MemberList { .. } => ("MemberList", Reads),
         Op::Leader { .. } => ("Leader", Reads),
@@ -61,7 +61,7 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::Snapshot {} => ("Snapshot", Reads),
         Op::Hash {} => ("Hash", Reads),
         Op::HashKv {} | Op::HashKvAt { .. } => ("HashKV", Reads),
-        Op::Health { .. } | Op::V2 { .. } | Op::V2Extended(_) => return None,
+        Op::Health { .. } | Op::V2 { .. } => return None,
     })
 }
 
@@ -146,7 +146,8 @@ fn leases_of(op: &Op) -> Vec<Value> {
         | Op::LeaseRevoke { lease }
         | Op::LeaseKeepAlive { lease }
         | Op::LeaseTimeToLive { lease, .. } => Some(*lease),
-        _ => op.as_put().map(|put| put.lease).filter(|lease| *lease != 0),
+        Op::Put { lease, .. } if *lease != 0 => Some(*lease),
+        _ => None,
     });
     leases
         .map(|lease| json!({ "id": format!("{lease:x}") }))
@@ -160,7 +161,7 @@ fn keys_of(op: &Op) -> Vec<Value> {
         _ if let Some(watch) = op.as_watch()
             && watch.key.is_empty() =>
         {
-            key_item(Some(GrantKind::Read), "\0", watch.range_end)
+            key_item(Some(GrantKind::Read), "\0", &watch.range_end)
         }
         Op::Leader { name } | Op::Observe { name, .. } => queue_item(name),
         Op::GrantPermission { grant, .. } => {

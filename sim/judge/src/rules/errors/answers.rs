@@ -11,7 +11,7 @@ use crate::model::inconclusive_errors::{
 use crate::property::Property;
 use crate::record::calls::{Call, notes};
 use crate::record::operations::{is_about_members, is_membership_change};
-use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
+use crate::record::{HistoryEventKind, Op, Outcome, TimeLimits};
 use crate::report::coverage::{Rule, RuleCoverage};
 use crate::verdict::Verdict;
 use std::collections::BTreeMap;
@@ -302,11 +302,7 @@ fn is_admitted_change(call: &Call<'_>) -> bool {
 fn has_password(call: &Call<'_>) -> bool {
     matches!(
         call.op,
-        Op::Login { .. }
-            | Op::UserAdd { .. }
-            | Op::ChangePassword { .. }
-            | Op::V2 { .. }
-            | Op::V2Extended(_)
+        Op::Login { .. } | Op::UserAdd { .. } | Op::ChangePassword { .. } | Op::V2 { .. }
     )
 }
 
@@ -330,18 +326,14 @@ fn is_maintenance(op: &Op) -> bool {
 fn waits_for_answer(op: &Op) -> bool {
     match op {
         Op::Lock { .. } | Op::Campaign { .. } => true,
-        Op::V2 { ask, .. } => matches!(ask, V2Ask::Watch { .. }),
-        Op::V2Extended(call) => matches!(
-            call.ask,
-            V2ExtendedAsk::WatchRecursive { .. } | V2ExtendedAsk::WatchHistory { .. }
-        ),
+        Op::V2 { ask, .. } => ask.is_watch(),
         _ => false,
     }
 }
 
 /// Whether a watch ended although neither its client left nor its member gave a reason.
 fn has_lost_stream(call: &Call<'_>) -> bool {
-    let reply = call.reply().filter(|reply| reply.names.is_empty());
+    let reply = call.reply().filter(|reply| reply.stream_error.is_none());
     let watched = reply.and_then(|reply| reply.watched.as_ref());
     watched.is_some_and(|it| !it.left && it.ended.is_none())
 }

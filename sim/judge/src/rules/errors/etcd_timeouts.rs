@@ -188,7 +188,7 @@ fn may_stay_unanswered(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, call: &Ca
     indexed.token(call).is_some_and(|token| token.is_forged)
         || log.members.applied_before(call.member, call.sent) == 0
         || !states.iter().all(|state| state.is_voter(call.member))
-        || (call.op.as_watch()).is_some_and(|it| KeyRange::new(it.key, it.range_end).is_empty())
+        || (call.op.as_watch()).is_some_and(|it| KeyRange::new(&it.key, &it.range_end).is_empty())
 }
 
 /// Returns the periods in which `op` has to wait for other clients.

@@ -12,6 +12,7 @@ use crate::property::Property;
 use crate::record::{IssuedJwt, Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::rules::replay_rule::ReplayRule;
 use crate::rules::tokens::ignored_tokens::may_ignore_token;
 use crate::rules::tokens::{jwt_expiry, key_rotation};
 use crate::subjects::Subjects;
@@ -117,13 +118,15 @@ impl RejectedCallChecker {
         }
         checker
     }
+}
 
+impl ReplayRule for RejectedCallChecker {
     /// Checks the errors of rejected calls against one state of the reference model. `indices` is the range of log
     /// indices that have this state, and `pass.model` must hold this state.
     ///
     /// A call's error must be correct in at least one of the states that the call may have seen. If this state is the
     /// last of them and the error was correct in none, the method reports a violation.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,

@@ -133,7 +133,7 @@ fn lacks_leases(log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
 }
 
 fn is_keys_only(op: &Op) -> bool {
-    matches!(op, Op::GetWith { options, .. } if options.keys_only)
+    matches!(op, Op::Get { options: Some(options), .. } if options.keys_only)
 }
 
 /// Removes the leases from the reads of keys alone in `reply`. Returns whether there is such a read.
@@ -149,9 +149,8 @@ fn clear_leases(op: &Op, reply: &mut Reply) -> bool {
         let parts = branch.iter().zip(&mut reply.responses);
         return parts.fold(false, |any, (op, reply)| clear_leases(op, reply) | any);
     }
-    let leases = reply.names.iter_mut().filter(|it| it.starts_with("lease "));
-    for lease in leases.filter(|_| is_keys_only(op)) {
-        *lease = "lease 0".into();
+    if is_keys_only(op) {
+        reply.leases.fill(0);
     }
     is_keys_only(op)
 }
@@ -159,8 +158,10 @@ fn clear_leases(op: &Op, reply: &mut Reply) -> bool {
 /// Whether `error` applies to a part of `op`. Releases differ in which fault of a request they report first.
 fn has_fault(state: &ClusterState, op: &Op, error: Refusal) -> bool {
     leaf_ops(op).any(|part| {
-        let lease = part.as_put().map(|put| put.lease).filter(|it| *it != 0);
-        let revocation = lease.map(|lease| Op::LeaseRevoke { lease });
+        let revocation = match *part {
+            Op::Put { lease, .. } if lease != 0 => Some(Op::LeaseRevoke { lease }),
+            _ => None,
+        };
         let mut checked = [part].into_iter().chain(&revocation);
         checked.any(|op| state.check(op) == Err(error))
     })
@@ -253,9 +254,10 @@ fn wrong_header(log: &ReplayedLog<'_>, call: &Call<'_>, reply: &Reply) -> Option
             "it has revision {revision}, and its member was at {low} to {high}"
         ));
     }
-    let is_applied = usize::try_from(reply.count).is_ok_and(|it| (first..=last).contains(&it));
+    let is_applied =
+        usize::try_from(reply.applied_index).is_ok_and(|it| (first..=last).contains(&it));
     (*call.op == Op::Status {} && !is_applied).then(|| {
-        let index = reply.count;
+        let index = reply.applied_index;
         format!("it has the applied index {index}, and its member was at {first} to {last}")
     })
 }

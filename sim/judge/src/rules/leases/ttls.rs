@@ -100,6 +100,10 @@ fn wrong_remaining(
         Rule::LeaseRemaining,
         response.is_calm(renewed_us, call.ended_us),
     );
-    (!(least..=most).contains(&reply.count))
-        .then(|| format!("{} s left instead of {least} to {most}", reply.count))
+    (!(least..=most).contains(&reply.remaining_ttl)).then(|| {
+        format!(
+            "{} s left instead of {least} to {most}",
+            reply.remaining_ttl
+        )
+    })
 }

@@ -9,6 +9,7 @@ use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
+use crate::rules::replay_rule::ReplayRule;
 use crate::rules::watches::old_compactions;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -51,13 +52,16 @@ impl ElectionObserveRpcChecker {
             open: Vec::new(),
         }
     }
+}
 
+impl ReplayRule for ElectionObserveRpcChecker {
     /// Records which election leader each open Observe call should receive in one state of the reference model.
     /// `indices` is the range of log indices that have this state, and `pass.model` must hold this state.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
+        _: &mut CheckFindings,
     ) {
         let index = *indices.start();
         for number in self
@@ -103,7 +107,7 @@ impl ElectionObserveRpcChecker {
 
     /// Compares the election leaders that each Observe call received with the leaders that it should have received.
     /// Call this method after the raft log has been replayed.
-    pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);
             let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {

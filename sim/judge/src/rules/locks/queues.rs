@@ -15,6 +15,7 @@ use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, place_key};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::rules::replay_rule::ReplayRule;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -88,10 +89,39 @@ impl LockQueueChecker {
         checker
     }
 
+    /// Reports each unsuccessful Lock or Campaign call that left its key in the queue of waiters for too long.
+    ///
+    /// Each such call has a deadline: the log index by which its key must be deleted. This method checks only the calls
+    /// whose deadline is in `indices`. `pass.model` must hold the cluster's state at these indices.
+    fn check_abandoned(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut CheckFindings,
+    ) {
+        let run = pass.evidence.run;
+        for number in self.abandoned.range(indices).flat_map(|(_, calls)| calls) {
+            let call = run.call(*number);
+            if let Some((end, _)) = call.returned().filter(|_| is_key_leaked(pass, call)) {
+                let sentence = format!(
+                    "{} ended without success at {}, but its key was still in the queue at {}",
+                    describe::call(call),
+                    describe::time(end),
+                    crate::record::words::seconds(
+                        pass.evidence.deadlines.response(call.member).due(end.at_us)
+                    )
+                );
+                findings.violation(end.event, Property::P19, &sentence, vec![*number]);
+            }
+        }
+    }
+}
+
+impl ReplayRule for LockQueueChecker {
     /// Checks lock and election calls against one state of the reference model. `indices` is the range of log indices
     /// that have this state, and `pass.model` must hold this state. A call is checked if it may have seen any of these
     /// indices.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
@@ -163,33 +193,6 @@ impl LockQueueChecker {
             }
         }
         self.check_abandoned(pass, indices, findings);
-    }
-
-    /// Reports each unsuccessful Lock or Campaign call that left its key in the queue of waiters for too long.
-    ///
-    /// Each such call has a deadline: the log index by which its key must be deleted. This method checks only the calls
-    /// whose deadline is in `indices`. `pass.model` must hold the cluster's state at these indices.
-    fn check_abandoned(
-        &self,
-        pass: &RaftLogReplayState<'_>,
-        indices: RangeInclusive<u64>,
-        findings: &mut CheckFindings,
-    ) {
-        let run = pass.evidence.run;
-        for number in self.abandoned.range(indices).flat_map(|(_, calls)| calls) {
-            let call = run.call(*number);
-            if let Some((end, _)) = call.returned().filter(|_| is_key_leaked(pass, call)) {
-                let sentence = format!(
-                    "{} ended without success at {}, but its key was still in the queue at {}",
-                    describe::call(call),
-                    describe::time(end),
-                    crate::record::words::seconds(
-                        pass.evidence.deadlines.response(call.member).due(end.at_us)
-                    )
-                );
-                findings.violation(end.event, Property::P19, &sentence, vec![*number]);
-            }
-        }
     }
 }
 

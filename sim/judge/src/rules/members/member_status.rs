@@ -13,9 +13,11 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
             continue;
         };
         let problem = match (call.op, outcome) {
-            (Op::Status {}, Outcome::Ok(reply)) => wrong_applied_index(evidence, call, reply.count),
+            (Op::Status {}, Outcome::Ok(reply)) => {
+                wrong_applied_index(evidence, call, reply.applied_index)
+            }
             (Op::Health { probe }, Outcome::Ok(reply)) => {
-                wrong_health(evidence, call, *probe, !reply.names.is_empty())
+                wrong_health(evidence, call, *probe, reply.healthy)
             }
             (_, Outcome::Refused { message, .. }) if message.ends_with(LEARNER) => {
                 wrong_learner(evidence, call)

@@ -5,7 +5,7 @@ use super::call::{V2Response, answer, is_unsent};
 use crate::facts::timeline::Timeline;
 use crate::record::calls::{Call, notes::V2_NO_VALUE};
 use crate::record::words::describe_op;
-use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall};
+use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask};
 use crate::rules::audit::records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
 use crate::subjects::Subjects;
 use crate::verdict::Verdict;
@@ -89,46 +89,39 @@ fn user_and_request(op: &Op) -> Option<(&str, AuditedRequest)> {
     };
     let user = |name: &str| Some(("target_user", escaped(name)));
     let role = |name: &str| Some(("target_role", escaped(name)));
-    Some(match op {
-        Op::V2 {
-            user: caller, ask, ..
-        } => (
-            caller,
-            match ask {
-                V2Ask::Put { key, .. } => ("V2Put", Writes, keys("write", key)),
-                V2Ask::Get { key, .. } => ("V2Get", Reads, keys("read", key)),
-                V2Ask::Watch { key } => ("V2Watch", Reads, keys("read", key)),
-                V2Ask::User { name, .. }
-                | V2Ask::Grant { name, .. }
-                | V2Ask::Revoke { name, .. } => ("V2UserPut", Auth, user(name)),
-                V2Ask::UserDelete { name } => ("V2UserDelete", Auth, user(name)),
-                V2Ask::Role { role: name, .. }
-                | V2Ask::Allow { role: name, .. }
-                | V2Ask::Forbid { role: name, .. } => ("V2RolePut", Auth, role(name)),
-                V2Ask::RoleDelete { role: name } => ("V2RoleDelete", Auth, role(name)),
-                V2Ask::Enable {} => ("V2AuthEnable", Auth, None),
-                V2Ask::Disable {} => ("V2AuthDisable", Auth, None),
-            },
-        ),
-        Op::V2Extended(call) => (
-            &call.user,
-            match &call.ask {
-                V2ExtendedAsk::GetRecursive { key } => ("V2Get", Reads, keys("read", key)),
-                V2ExtendedAsk::WatchRecursive { key } | V2ExtendedAsk::WatchHistory { key } => {
-                    ("V2Watch", Reads, keys("read", key))
-                }
-                V2ExtendedAsk::Delete { key, .. } => ("V2Delete", Writes, keys("write", key)),
-                V2ExtendedAsk::UserGet { name } => ("V2AuthGet", Reads, user(name)),
-                V2ExtendedAsk::RoleGet { role: name } => ("V2AuthGet", Reads, role(name)),
-                V2ExtendedAsk::UserList {} | V2ExtendedAsk::RoleList {} => {
-                    ("V2AuthGet", Reads, None)
-                }
-                V2ExtendedAsk::UserUpdate { name, .. } => ("V2UserPut", Auth, user(name)),
-                V2ExtendedAsk::RoleUpdate { role: name, .. } => ("V2RolePut", Auth, role(name)),
-            },
-        ),
-        _ => return None,
-    })
+    let Op::V2 {
+        user: caller, ask, ..
+    } = op
+    else {
+        return None;
+    };
+    let record = match ask {
+        V2Ask::Put { key, .. } => ("V2Put", Writes, keys("write", key)),
+        V2Ask::Get { key, .. } => ("V2Get", Reads, keys("read", key)),
+        V2Ask::Watch { key } => ("V2Watch", Reads, keys("read", key)),
+        V2Ask::User { name, .. } | V2Ask::Grant { name, .. } | V2Ask::Revoke { name, .. } => {
+            ("V2UserPut", Auth, user(name))
+        }
+        V2Ask::UserDelete { name } => ("V2UserDelete", Auth, user(name)),
+        V2Ask::Role { role: name, .. }
+        | V2Ask::Allow { role: name, .. }
+        | V2Ask::Forbid { role: name, .. } => ("V2RolePut", Auth, role(name)),
+        V2Ask::RoleDelete { role: name } => ("V2RoleDelete", Auth, role(name)),
+        V2Ask::Enable {} => ("V2AuthEnable", Auth, None),
+        V2Ask::Disable {} => ("V2AuthDisable", Auth, None),
+
+        V2Ask::GetRecursive { key } => ("V2Get", Reads, keys("read", key)),
+        V2Ask::WatchRecursive { key } | V2Ask::WatchHistory { key } => {
+            ("V2Watch", Reads, keys("read", key))
+        }
+        V2Ask::Delete { key, .. } => ("V2Delete", Writes, keys("write", key)),
+        V2Ask::UserGet { name } => ("V2AuthGet", Reads, user(name)),
+        V2Ask::RoleGet { role: name } => ("V2AuthGet", Reads, role(name)),
+        V2Ask::UserList {} | V2Ask::RoleList {} => ("V2AuthGet", Reads, None),
+        V2Ask::UserUpdate { name, .. } => ("V2UserPut", Auth, user(name)),
+        V2Ask::RoleUpdate { role: name, .. } => ("V2RolePut", Auth, role(name)),
+    };
+    Some((caller, record))
 }
 
 /// One line of an audit log, reduced to the fields that say who made a v2 call.
@@ -153,7 +146,7 @@ fn check_callers(history: &History) -> Option<Verdict> {
                 presented.insert(("certificate", user.as_str()));
             }
             HistoryEventKind::Invoke { op, .. } => {
-                if let Op::V2 { user, .. } | Op::V2Extended(V2ExtendedCall { user, .. }) = &**op {
+                if let Op::V2 { user, .. } = &**op {
                     presented.insert(("password", user.as_str()));
                 }
             }

@@ -90,10 +90,8 @@ pub(super) fn denied_watches(timeline: &Timeline<'_>, deadlines: &Deadlines) -> 
 /// Whether `call` may have enabled authentication during `watch`, or set the password of its user again. Either ends the watch,
 /// even if the same request would be allowed afterwards.
 fn may_void_password(call: &Call<'_>, watch: &Call<'_>) -> bool {
-    let (user, password) = match watch.op {
-        Op::V2 { user, password, .. } => (user, password),
-        Op::V2Extended(watch) => (&watch.user, &watch.password),
-        _ => return false,
+    let Op::V2 { user, password, .. } = watch.op else {
+        return false;
     };
     let is_voiding = matches!(call.op, Op::V2 { ask, .. } if match ask {
         V2Ask::User { name, password: new, .. } => (name, new) == (user, password),

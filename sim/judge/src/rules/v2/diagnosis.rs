@@ -2,7 +2,7 @@
 
 use super::anomaly::{ToleratedAnomalies, V2Anomaly};
 use super::model::V2Model;
-use crate::generic::linearizability::{Budget, History, check_briefly};
+use crate::linearizability::{Budget, History, check_briefly};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 

@@ -23,9 +23,7 @@ mod tests;
 
 use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::timeline::Timeline;
-use crate::generic::linearizability::{
-    History as Calls, PendingCallHandle, check_with_minimiser_limit,
-};
+use crate::linearizability::{History as Calls, PendingCallHandle, check_with_minimiser_limit};
 use crate::record::words::describe_v2_request;
 use crate::record::{GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
 use crate::report::coverage::{Rule, RuleCoverage};
@@ -197,37 +195,26 @@ fn lacks_v2_api(history: &History, outcome: &Outcome) -> bool {
 }
 
 fn is_v2_call(op: &Op) -> bool {
-    matches!(op, Op::V2 { .. } | Op::V2Extended(_))
+    matches!(op, Op::V2 { .. })
 }
 
 /// Converts a recorded call to a call of the model, without a certificate or a context. Returns `None` if `op` is not a
 /// v2 call.
 fn model_call(op: &Op, returned_values: &BTreeSet<&Text>) -> Option<V2Call> {
-    let (user, password, request, description) = match op {
-        Op::V2 {
-            user,
-            password,
-            ask,
-        } => (
-            user,
-            password,
-            V2Request::basic(ask, returned_values),
-            describe_v2_request(ask),
-        ),
-        Op::V2Extended(call) => (
-            &call.user,
-            &call.password,
-            V2Request::extended(&call.ask),
-            call.ask.describe(),
-        ),
-        _ => return None,
+    let Op::V2 {
+        user,
+        password,
+        ask,
+    } = op
+    else {
+        return None;
     };
     Some(V2Call {
         user: user.clone(),
         password: password.clone(),
         certificate: None,
-        request,
-        description,
+        request: V2Request::new(ask, returned_values),
+        description: describe_v2_request(ask),
         context: None,
     })
 }

@@ -5,7 +5,7 @@ use super::call::{V2Call, V2DetailedResponse, V2Response};
 use super::refusal::V2Refusal;
 use super::request::V2Request;
 use super::state::V2State;
-use crate::generic::linearizability::Model;
+use crate::linearizability::Model;
 use crate::text::Text;
 use std::collections::BTreeSet;
 

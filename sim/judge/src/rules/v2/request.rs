@@ -1,6 +1,6 @@
 //! Requests of the v2 model. Recorded requests that differ only in their form become the same request here.
 
-use crate::record::{V2Ask, V2ExtendedAsk};
+use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -80,7 +80,7 @@ pub(super) enum V2Request {
 
 impl V2Request {
     /// Converts a recorded request. `returned_values` holds the values that the responses of the history contain.
-    pub(super) fn basic(ask: &V2Ask, returned_values: &BTreeSet<&Text>) -> V2Request {
+    pub(super) fn new(ask: &V2Ask, returned_values: &BTreeSet<&Text>) -> V2Request {
         let both = |pattern: Text| V2Patterns {
             read: vec![pattern.clone()],
             write: vec![pattern],
@@ -123,24 +123,16 @@ impl V2Request {
             V2Ask::Forbid { role, pattern } => update_role(role, none, both(pattern)),
             V2Ask::Enable {} => V2Request::Enable,
             V2Ask::Disable {} => V2Request::Disable,
-        }
-    }
-
-    /// Converts a recorded request of the extended set.
-    pub(super) fn extended(ask: &V2ExtendedAsk) -> V2Request {
-        match ask.clone() {
-            V2ExtendedAsk::GetRecursive { key } => V2Request::Get(V2Scope::new(&key, true)),
-            V2ExtendedAsk::WatchRecursive { key } => V2Request::Watch(V2Scope::new(&key, true)),
-            V2ExtendedAsk::WatchHistory { key } => V2Request::Watch(V2Scope {
+            V2Ask::GetRecursive { key } => V2Request::Get(V2Scope::new(&key, true)),
+            V2Ask::WatchRecursive { key } => V2Request::Watch(V2Scope::new(&key, true)),
+            V2Ask::WatchHistory { key } => V2Request::Watch(V2Scope {
                 from_start: true,
                 ..V2Scope::new(&key, false)
             }),
-            V2ExtendedAsk::Delete { key, recursive } => {
-                V2Request::Delete(V2Scope::new(&key, recursive))
-            }
-            V2ExtendedAsk::UserGet { name } => V2Request::GetUser(name),
-            V2ExtendedAsk::UserList {} => V2Request::ListUsers,
-            V2ExtendedAsk::UserUpdate {
+            V2Ask::Delete { key, recursive } => V2Request::Delete(V2Scope::new(&key, recursive)),
+            V2Ask::UserGet { name } => V2Request::GetUser(name),
+            V2Ask::UserList {} => V2Request::ListUsers,
+            V2Ask::UserUpdate {
                 name,
                 grant,
                 revoke,
@@ -149,9 +141,9 @@ impl V2Request {
                 grant,
                 revoke,
             },
-            V2ExtendedAsk::RoleGet { role } => V2Request::GetRole(role),
-            V2ExtendedAsk::RoleList {} => V2Request::ListRoles,
-            V2ExtendedAsk::RoleUpdate {
+            V2Ask::RoleGet { role } => V2Request::GetRole(role),
+            V2Ask::RoleList {} => V2Request::ListRoles,
+            V2Ask::RoleUpdate {
                 role: name,
                 grant_read,
                 grant_write,

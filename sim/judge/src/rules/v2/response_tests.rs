@@ -76,7 +76,7 @@ fn verdict(calls: Vec<(&str, &Value, &Outcome)>, lines: Vec<String>) -> Verdict 
             client: caller.into(),
             member: 1,
             token: None,
-            op: op("v2").or_else(|_| op("v2-extended")).unwrap(),
+            op: op("v2").unwrap(),
         });
         events.push(HistoryEventKind::Return {
             call,

@@ -53,7 +53,7 @@ impl<'e, 'h> Watch<'e, 'h> {
         Some(Watch {
             indexed,
             call,
-            range: KeyRange::new(watch.key, watch.range_end),
+            range: KeyRange::new(&watch.key, &watch.range_end),
             start_revision: watch.start_revision,
             created_at: reply.revision,
             events: &reply.watched.as_ref()?.changes,

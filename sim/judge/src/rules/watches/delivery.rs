@@ -17,6 +17,7 @@ use crate::property::Property;
 use crate::record::{Op, Outcome, ReceivedWatchEvent, WatchCallResult, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::rules::replay_rule::ReplayRule;
 use crate::rules::tokens::{jwt_expiry, key_rotation};
 use crate::subjects::Subjects;
 use crate::text::Text;
@@ -87,16 +88,19 @@ impl WatchChecker {
             states: Vec::new(),
         }
     }
+}
 
+impl ReplayRule for WatchChecker {
     /// Updates the tracked watches for one state of the reference model. `indices` is the range of log indices that
     /// have this state, and `pass.model` must hold this state.
     ///
     /// The method checks again whether each open watch still has its permission. It then starts to track the watches
     /// that were created in this state.
-    pub(crate) fn visit_state(
+    fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
+        _: &mut CheckFindings,
     ) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
@@ -147,7 +151,7 @@ impl WatchChecker {
 
     /// Checks what each watch received: its events and, if the member cancelled it, the cancellation. Call this method
     /// after the raft log has been replayed.
-    pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         let is_complete = pass.stop_index > pass.evidence.log.end;
         let streams = &pass.evidence.timeline.watch_streams;
         let states = Vec::from_iter(&self.states);
@@ -167,7 +171,7 @@ impl WatchChecker {
                 let options = || {
                     let written = expected_changes(pass, call).filter(|_| is_complete)?;
                     let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
-                    let (_, sentence) = options::check(keys, &watch, call.reply()?, &written)?;
+                    let (_, sentence) = options::check(keys, watch, call.reply()?, &written)?;
                     let revision = options::wrong_revision(keys, call.reply()?, &written);
                     Some((Property::P11, sentence, None, revision))
                 };
@@ -315,7 +319,7 @@ impl WatchChecker {
             // A progress notification must not overtake the event.
             let is_confirmed = call
                 .reply()?
-                .responses
+                .progress()
                 .iter()
                 .any(|it| it.revision >= last.revision);
             findings.coverage.count(
@@ -499,7 +503,7 @@ fn expected_changes(
 ) -> Option<Vec<ReceivedWatchEvent>> {
     let watch = call.op.as_watch()?;
     let from = first_revision(call)?;
-    let mut changes = events::expected(pass.model.keys(), &watch, from);
+    let mut changes = events::expected(pass.model.keys(), watch, from);
     if old_compactions::precedes(pass.evidence, from, call) {
         let received = &watched(call)?.changes;
         let is_kept = |change: &ReceivedWatchEvent| {
@@ -513,7 +517,7 @@ fn expected_changes(
 /// Returns the first revision that a watch should receive.
 fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
     Some(events::first_revision(
-        &call.op.as_watch()?,
+        call.op.as_watch()?,
         call.reply()?.revision,
     ))
 }

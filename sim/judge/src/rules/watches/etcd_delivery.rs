@@ -8,7 +8,7 @@ use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::{KeyRange, Keyspace, Refusal};
 use crate::record::calls::Call;
 use crate::record::{
-    NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult, WatchResponse, words,
+    ReceivedWatchEvent, Reply, WatchCallResult, WatchRequest, WatchResponse, words,
 };
 use crate::report::causes::{self, DetailedCause};
 use crate::report::coverage::Rule;
@@ -58,7 +58,7 @@ pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &m
 struct Watch<'l, 'h> {
     log: &'l ReplayedLog<'h>,
     call: &'l Call<'h>,
-    request: NormalisedWatch<'h>,
+    request: &'h WatchRequest,
     reply: &'h Reply,
     watched: &'h WatchCallResult,
     /// All responses on its stream. Older histories lack them.
@@ -84,7 +84,7 @@ impl<'l, 'h> Watch<'l, 'h> {
         {
             return None;
         }
-        let first_revision = events::first_revision(&request, reply.revision);
+        let first_revision = events::first_revision(request, reply.revision);
         let keys = log.states_during(call.interval()).last()?.model.keys();
         Some(Watch {
             log,
@@ -95,13 +95,13 @@ impl<'l, 'h> Watch<'l, 'h> {
             stream,
             first_revision,
             keys,
-            expected: events::expected(keys, &request, first_revision),
+            expected: events::expected(keys, request, first_revision),
         })
     }
 
     fn check_events(&self, received: &[ReceivedWatchEvent], first: i64) -> Option<WrongWatch> {
-        let all = events::expected(self.keys, &self.request, first);
-        let range = KeyRange::new(self.request.key, self.request.range_end);
+        let all = events::expected(self.keys, self.request, first);
+        let range = KeyRange::new(&self.request.key, &self.request.range_end);
         if let Some(outside) = received.iter().find(|event| !range.contains(&event.key)) {
             let objection = format!("received {}, outside its range", words::change(outside));
             return Some((causes::WATCH_EVENT_OUTSIDE.into(), objection, None));
@@ -131,9 +131,9 @@ impl<'l, 'h> Watch<'l, 'h> {
     }
 
     fn check_twins(&self) -> Option<WrongWatch> {
-        let all = events::expected(self.keys, &self.request, 1);
+        let all = events::expected(self.keys, self.request, 1);
         streams::twins(self.stream?, &all).find_map(|(created, received)| {
-            let first = events::first_revision(&self.request, created.revision);
+            let first = events::first_revision(self.request, created.revision);
             let (cause, objection, revision) = self.check_events(&received, first)?;
             let objection = format!(
                 "had a twin with the ID {} that {objection}",
@@ -153,13 +153,13 @@ impl<'l, 'h> Watch<'l, 'h> {
     }
 
     fn check_options(&self) -> Option<WrongWatch> {
-        let mut notified = self.reply.responses.iter().map(|it| it.revision);
+        let mut notified = self.reply.progress().iter().map(|it| it.revision);
         if let Some(future) = notified.find(|revision| *revision > self.keys.revision()) {
             let objection = format!("was notified of revision {future}, which did not exist");
             return Some((causes::WATCH_PROGRESS.with("unexpected"), objection, None));
         }
         let (wrong, objection) =
-            options::check(self.keys, &self.request, self.reply, &self.expected)?;
+            options::check(self.keys, self.request, self.reply, &self.expected)?;
         let cause = match wrong {
             WrongOption::PreviousValue => causes::WATCH_EVENTS.with("previous-value"),
             WrongOption::ProgressAhead => causes::WATCH_PROGRESS.with("before-events"),
@@ -226,7 +226,7 @@ impl<'l, 'h> Watch<'l, 'h> {
         let next = events::next_revision(self.first_revision, &self.watched.changes);
         let compacted = |index: usize| log.states[index].model.keys().compacted();
         let (_, compaction) = log.entries().find(|(index, _)| compacted(*index) > next)?;
-        let (key, range_end) = (self.request.key, self.request.range_end);
+        let (key, range_end) = (&self.request.key, &self.request.range_end);
         let changes = self.keys.changes(key, range_end, self.first_revision);
         // A batch of filtered events causes a pause, but no response.
         let filtered = changes.len().saturating_sub(self.expected.len()) as u64;
@@ -313,7 +313,7 @@ impl<'l, 'h> Watch<'l, 'h> {
         let mut reached = log.members.times_reaching(call.member, first);
         let is_unanswered = self.request.options.progress
             && !self.stream.map_or(
-                !self.reply.responses.is_empty(),
+                !self.reply.progress().is_empty(),
                 streams::answers_progress_request,
             )
             && reached.any(|at_us| at_us <= middle_us)

@@ -2,7 +2,7 @@
 
 use super::options;
 use crate::model::Keyspace;
-use crate::record::{NormalisedWatch, ReceivedWatchEvent, words};
+use crate::record::{ReceivedWatchEvent, WatchRequest, words};
 use std::fmt;
 
 /// The first event of a watch that differs from those that it should receive.
@@ -38,7 +38,7 @@ impl fmt::Display for WrongEvent<'_> {
 }
 
 /// Returns the first revision that a watch should receive. `created` is the revision in the response that created it.
-pub(crate) fn first_revision(watch: &NormalisedWatch<'_>, created: i64) -> i64 {
+pub(crate) fn first_revision(watch: &WatchRequest, created: i64) -> i64 {
     match watch.start_revision {
         0 => created.saturating_add(1),
         start => start,
@@ -48,10 +48,10 @@ pub(crate) fn first_revision(watch: &NormalisedWatch<'_>, created: i64) -> i64 {
 /// Returns the changes from revision `from` on that lie in the range of `watch` and pass its filters.
 pub(crate) fn expected(
     keys: &Keyspace,
-    watch: &NormalisedWatch<'_>,
+    watch: &WatchRequest,
     from: i64,
 ) -> Vec<ReceivedWatchEvent> {
-    let mut changes = keys.changes(watch.key, watch.range_end, from);
+    let mut changes = keys.changes(&watch.key, &watch.range_end, from);
     changes.retain(|change| options::is_wanted(watch.options, change));
     changes
 }

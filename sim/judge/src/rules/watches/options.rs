@@ -4,7 +4,7 @@
 
 use crate::model::Keyspace;
 use crate::record::{
-    NormalisedWatch, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchOptions, words,
+    ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchOptions, WatchProgress, WatchRequest, words,
 };
 
 /// The optional data of a watch that was wrong.
@@ -29,7 +29,7 @@ pub(super) fn is_wanted(options: WatchOptions, change: &ReceivedWatchEvent) -> b
 /// a prefix of this list.
 pub(crate) fn check(
     keys: &Keyspace,
-    watch: &NormalisedWatch<'_>,
+    watch: &WatchRequest,
     reply: &Reply,
     written: &[ReceivedWatchEvent],
 ) -> Option<(WrongOption, String)> {
@@ -38,7 +38,7 @@ pub(crate) fn check(
         let sentence = format!("received {change} without the correct previous key-value pair");
         return Some((WrongOption::PreviousValue, sentence));
     }
-    let mut notifications = reply.responses.iter();
+    let mut notifications = reply.progress().iter();
     match notifications.find_map(|progress| progress_ahead_of_events(progress, written)) {
         Some(sentence) => Some((WrongOption::ProgressAhead, sentence)),
         None => Some((
@@ -56,9 +56,9 @@ pub(crate) fn check(
 fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     let changes = &reply.watched.as_ref()?.changes;
     let mut reached = reply.revision.max(start_revision.saturating_sub(1));
-    for progress in &reply.responses {
-        let last_change = usize::try_from(progress.count)
-            .ok()?
+    for progress in reply.progress() {
+        let last_change = progress
+            .events_before
             .checked_sub(1)
             .and_then(|last| changes.get(last));
         reached = reached.max(last_change.map_or(0, |change| change.revision));
@@ -81,7 +81,7 @@ pub(super) fn wrong_revision(
 ) -> Option<i64> {
     let overtaken = || {
         reply
-            .responses
+            .progress()
             .iter()
             .find_map(|it| overtaken_event(it, written))
     };
@@ -106,7 +106,10 @@ fn is_previous(keys: &Keyspace, change: &ReceivedWatchEvent, received: &Returned
     creates || at(before).is_none() || before < keys.compacted()
 }
 
-fn progress_ahead_of_events(progress: &Reply, written: &[ReceivedWatchEvent]) -> Option<String> {
+fn progress_ahead_of_events(
+    progress: &WatchProgress,
+    written: &[ReceivedWatchEvent],
+) -> Option<String> {
     let change = words::change(overtaken_event(progress, written)?);
     let revision = progress.revision;
     Some(format!(
@@ -115,9 +118,9 @@ fn progress_ahead_of_events(progress: &Reply, written: &[ReceivedWatchEvent]) ->
 }
 
 fn overtaken_event<'w>(
-    progress: &Reply,
+    progress: &WatchProgress,
     written: &'w [ReceivedWatchEvent],
 ) -> Option<&'w ReceivedWatchEvent> {
-    let next = written.get(usize::try_from(progress.count).ok()?);
+    let next = written.get(progress.events_before);
     next.filter(|next| next.revision <= progress.revision)
 }

@@ -38,11 +38,11 @@ pub(super) fn check_stream(
     {
         return Some("had no response to its progress requests".to_owned());
     }
-    streams::twins(responses, &events::expected(keys, &watch, 1)).find_map(|(created, received)| {
-        let first = events::first_revision(&watch, created.revision);
+    streams::twins(responses, &events::expected(keys, watch, 1)).find_map(|(created, received)| {
+        let first = events::first_revision(watch, created.revision);
         let wrong = events::first_wrong(
             received.iter().collect(),
-            &events::expected(keys, &watch, first),
+            &events::expected(keys, watch, first),
         )?;
         (!old_compactions::precedes(pass.evidence, first, call))
             .then(|| format!("had a twin with the ID {} that {wrong}", created.watch_id))
@@ -73,7 +73,7 @@ pub(super) fn check_resumable(
     if watch.start_revision != 0 || own.next().is_some() {
         return None;
     }
-    let changes = events::expected(pass.model.keys(), &watch, created);
+    let changes = events::expected(pass.model.keys(), watch, created);
     let earlier = words::change(changes.first().filter(|it| it.revision == created)?);
     let problem = format!(
         "ended without a progress notification, so its client would resume it with {earlier}"

@@ -25,7 +25,7 @@ mod placement;
 use super::calls::CallOutcomeForLinearization;
 use super::problem::LinearizationSearchInput;
 use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
-use crate::generic::linearizability::{Budget, UndoableLinkedList};
+use crate::linearizability::{Budget, UndoableLinkedList};
 use crate::record::Op;
 use crate::support::random::Rng;
 use std::collections::{BTreeMap, BTreeSet};

@@ -322,10 +322,7 @@ impl SmallHistoryGenerator {
                 prev_kv,
             },
             25 => Op::Txn {
-                compare: vec![Compare {
-                    key: key.into(),
-                    equals: CompareTargetValue::Version(0),
-                }],
+                compare: vec![Compare::equals(key, CompareTargetValue::Version(0))],
                 success: vec![put(key, value, false)],
                 failure: vec![get(key)],
             },
@@ -382,15 +379,7 @@ fn login(user: &str, password: &str) -> Op {
 }
 
 fn get(key: &str) -> Op {
-    Op::Get {
-        key: key.into(),
-        range_end: "".into(),
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    }
+    Op::get(key, "", 0)
 }
 
 fn put(key: &str, value: &str, prev_kv: bool) -> Op {
@@ -399,5 +388,6 @@ fn put(key: &str, value: &str, prev_kv: bool) -> Op {
         value: value.into(),
         prev_kv,
         lease: 0,
+        options: Default::default(),
     }
 }

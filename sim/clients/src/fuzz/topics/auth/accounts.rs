@@ -8,7 +8,7 @@ use crate::fuzz::steps::{after, login_step, set_delay};
 use crate::plan::{PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, WatchRequest};
 
 /// The users whose passwords take every form. No other workload uses them.
 const USERS: [&str; 2] = ["erin", "frank"];
@@ -55,12 +55,13 @@ pub(super) fn add(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
 /// Adds a client that watches as `alice`, and one that opens an anonymous watch whenever one of `admin_steps` has
 /// disabled auth.
 fn add_watchers(builder: &mut SingleFeaturePlanBuilder, admin_steps: &[PlanStep], rng: &mut Rng) {
-    let watch = Op::Watch {
+    let watch = Op::Watch(WatchRequest {
         key: "a".into(),
         range_end: "c".into(),
         start_revision: 0,
         for_ms: builder.duration_ms / 2,
-    };
+        options: Default::default(),
+    });
     let rounds = (0..3).flat_map(|_| [login_step("alice"), after(0, 20, watch.clone())]);
     let watcher = builder.add_client(ANONYMOUS, builder.random_member(rng), Vec::new());
     watcher.steps.extend(rounds);

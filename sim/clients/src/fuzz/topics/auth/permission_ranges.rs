@@ -48,11 +48,7 @@ impl NumberedKeys {
         let range_end = self.key((number + rng.between(0, 10)).saturating_sub(5));
         match rng.between(1, 5) {
             1 => plain_put(&key, USER),
-            2 => Op::Delete {
-                key: key.into(),
-                range_end: range_end.into(),
-                prev_kv: false,
-            },
+            2 => Op::delete(key, range_end),
             _ => range_get(&key, &range_end, 0),
         }
     }

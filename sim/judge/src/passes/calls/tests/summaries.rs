@@ -94,3 +94,27 @@ fn anonymous_lease_call_is_ranked_by_whether_it_writes() {
         );
     }
 }
+
+#[test]
+fn subjects_of_a_wrongly_allowed_write_include_an_active_alarm() {
+    let mut history = HistoryBuilder::new();
+    history.change(&json!({"do": "alarm-raise", "of": 1}));
+    history.ok("alice", &put("s", "1"), &json!({"revision": 3}));
+    let verdict = history.report(RuleSet::Etcd).verdict;
+    assert_eq!(verdict.subjects.calls[0], 16);
+    assert_eq!(verdict.subjects.related_calls.last(), Some(&15));
+    assert_eq!(verdict.expected, "a call needs the permission for its keys");
+}
+
+#[test]
+fn subjects_include_the_second_of_two_changes() {
+    let mut history = HistoryBuilder::new();
+    history.change(&json!({"do": "user-delete", "user": "alice"}));
+    history.change(&json!({"do": "user-add", "user": "alice", "password": "p"}));
+    history.ok("alice", &put("a", "1"), &json!({"revision": 3}));
+    let subjects = history.report(RuleSet::Gatehouse).verdict.subjects;
+    assert_eq!(
+        (subjects.calls, subjects.related_calls),
+        (vec![17, 14, 15], vec![16])
+    );
+}

@@ -60,9 +60,7 @@ fn jwt_may_be_rejected_only_after_an_auth_change_or_its_expiry() {
 fn etcd_member_may_reject_tokens_issued_before_the_member_restarted() {
     let mut script = HistoryBuilder::new();
     for what in ["kill n1", "restart n1"] {
-        script.push(HistoryEventKind::Fault {
-            what: what.to_owned(),
-        });
+        script.push(HistoryEventKind::Fault { what: what.into() });
     }
     let (mut other_member, mut new_token) = (script.clone(), script.clone());
     script

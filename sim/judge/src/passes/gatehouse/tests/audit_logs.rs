@@ -89,7 +89,7 @@ fn audit_record_may_be_lost_only_after_a_disk_fault() {
     {
         let mut script = two_changes(false);
         if has_fault {
-            let what = "disk of n3 stalls".to_owned();
+            let what = "disk of n3 stalls".into();
             script.push(HistoryEventKind::Fault { what });
         }
         script.push(HistoryEventKind::AuditLagged {

@@ -74,10 +74,7 @@ fn compare_in_a_nested_txn_needs_read_permission() {
         success,
         failure: vec![],
     };
-    let guess = Compare {
-        key: "/secret".into(),
-        equals: CompareTargetValue::Value("42".into()),
-    };
+    let guess = Compare::equals("/secret", CompareTargetValue::Value("42".into()));
     let inner = txn(vec![guess], vec![put("/app/x", "right")]);
     let call = script.force_allow("alice", 2, Some(alice), txn(vec![], vec![inner]));
     let words = [

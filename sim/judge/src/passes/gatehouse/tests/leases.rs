@@ -13,12 +13,7 @@ const TTL_MS: u64 = 5000;
 const AUTH_ENABLE_CALL: u64 = 7;
 
 fn put_with_lease(key: &str) -> Op {
-    Op::Put {
-        key: key.into(),
-        value: "1".into(),
-        prev_kv: false,
-        lease: LEASE,
-    }
+    Op::leased_put(key, "1", LEASE)
 }
 
 fn list_lease_keys() -> Op {
@@ -154,7 +149,9 @@ fn large_deletion_extends_the_limit_for_a_lease_expiry_only_if_it_began_before_t
         script.execute("root", 1, Some(root), Op::LeaseKeepAlive { lease: LEASE });
         let renewed = script.index();
         script.wait_ms(TTL_MS + 3000);
-        let what = format!("n2 deleted 90 keys in {deletion_ms} ms");
+        let what = format!("n2 deleted 90 keys in {deletion_ms} ms")
+            .as_str()
+            .into();
         script.push(HistoryEventKind::Fault { what });
         script.wait_ms(later_ms);
         script.expire_lease(LEASE, renewed);

@@ -7,24 +7,11 @@ use crate::model::Refusal;
 use crate::record::{Compare, CompareTargetValue, GrantKind, History, HistoryEventKind, Op, Reply};
 
 fn range(key: &str, range_end: &str) -> Op {
-    Op::Get {
-        key: key.into(),
-        range_end: range_end.into(),
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    }
+    Op::get(key, range_end, 0)
 }
 
 fn write(key: &str) -> Op {
-    Op::Put {
-        key: key.into(),
-        value: "1".into(),
-        prev_kv: false,
-        lease: 0,
-    }
+    Op::put(key, "1")
 }
 
 /// Builds a history in which alice may access the key ranges `grants`, in addition to the keys under `/app/`.
@@ -356,10 +343,7 @@ fn wrongly_allowed_txn_is_classified_by_the_kind_of_missing_permission() {
     };
     let compare = |depth| {
         let inner = Op::Txn {
-            compare: vec![Compare {
-                key: "/app0".into(),
-                equals: CompareTargetValue::Version(0),
-            }],
+            compare: vec![Compare::equals("/app0", CompareTargetValue::Version(0))],
             success: vec![write("/app/x")],
             failure: vec![],
         };

@@ -30,6 +30,7 @@ fn ended_read(read: Read, change: &Op, error: Refusal) -> History {
         limit: read.limit,
         count_only: false,
         in_parts: read.in_parts,
+        options: None,
     };
     let call = script.invoke("alice", 1, Some(alice), op);
     assert!(script.serve(call, script.index()).is_ok());

@@ -314,6 +314,7 @@ fn read_at_a_compacted_revision_must_be_rejected() {
         limit: 0,
         count_only: false,
         in_parts: false,
+        options: None,
     };
     let mut script = TestHistoryBuilder::new();
     for value in ["1", "2", "3"] {

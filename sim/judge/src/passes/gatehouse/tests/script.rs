@@ -621,19 +621,12 @@ pub(super) fn put(key: &str, value: &str) -> Op {
         value: value.into(),
         prev_kv: true,
         lease: 0,
+        options: Default::default(),
     }
 }
 
 pub(super) fn get(key: &str) -> Op {
-    Op::Get {
-        key: key.into(),
-        range_end: "".into(),
-        serializable: false,
-        limit: 0,
-        revision: 0,
-        count_only: false,
-        in_parts: false,
-    }
+    Op::get(key, "", 0)
 }
 
 pub(super) fn local_get(key: &str) -> Op {
@@ -645,5 +638,6 @@ pub(super) fn local_get(key: &str) -> Op {
         revision: 0,
         count_only: false,
         in_parts: false,
+        options: None,
     }
 }

@@ -42,7 +42,7 @@ fn read_after_a_restart_must_see_writes_that_the_member_acknowledged() {
 #[test]
 fn restarted_member_that_has_not_caught_up_is_live_but_not_ready() {
     let healthy = || Reply {
-        names: vec![HealthProbe::HEALTHY.into()],
+        healthy: true,
         ..Reply::default()
     };
     for (probe, reply, expected_text) in [
@@ -75,12 +75,12 @@ fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (TestHistoryB
 #[test]
 fn status_response_must_report_the_members_actual_applied_index() {
     let (script, _) = changed_answer(Op::Status {}, |reply, index| {
-        reply.count = index.cast_signed()
+        reply.applied_index = index.cast_signed()
     });
     assert_passes(&script.history());
     for error in [-1, 1] {
         let (script, call) = changed_answer(Op::Status {}, |reply, index| {
-            reply.count = index.cast_signed() + error
+            reply.applied_index = index.cast_signed() + error
         });
         assert_violates(
             &script.history(),

@@ -3,15 +3,18 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{HistoryEventKind, Op, ReceivedWatchEvent, Reply, WatchCallResult};
+use crate::record::{
+    HistoryEventKind, Op, ReceivedWatchEvent, Reply, WatchCallResult, WatchRequest,
+};
 
 fn watch(key: &str, range_end: &str) -> Op {
-    Op::Watch {
+    Op::Watch(WatchRequest {
         key: key.into(),
         range_end: range_end.into(),
         start_revision: 0,
         for_ms: 1000,
-    }
+        options: Default::default(),
+    })
 }
 
 fn change(revision: i64, key: &str, value: &str) -> ReceivedWatchEvent {
@@ -53,6 +56,7 @@ impl WatchInTestHistory {
         self.finish(
             script,
             WatchCallResult {
+                progress: Vec::new(),
                 changes,
                 ended,
                 left,
@@ -65,6 +69,7 @@ impl WatchInTestHistory {
     fn leave(&self, script: &mut TestHistoryBuilder, changes: Vec<ReceivedWatchEvent>) {
         let left = true;
         let watched = WatchCallResult {
+            progress: Vec::new(),
             changes,
             left,
             ..WatchCallResult::default()
@@ -336,12 +341,13 @@ fn watch_may_get_a_compacted_error_only_for_a_compacted_revision() {
             script.execute("a", 1, None, put("x", value));
         }
         script.execute("a", 1, None, Op::Compact { revision: 4 });
-        let op = Op::Watch {
+        let op = Op::Watch(WatchRequest {
             key: "x".into(),
             range_end: "".into(),
             start_revision,
             for_ms: 1000,
-        };
+            options: Default::default(),
+        });
         let watching = WatchInTestHistory::open(&mut script, None, op);
         watching.end(&mut script, vec![], Some(Refusal::Compacted));
         if start_revision < 4 {
@@ -363,11 +369,7 @@ fn open_watch_must_end_if_a_compaction_before_cluster_version_0_3_removes_its_ne
         let mut script = TestHistoryBuilder::new();
         script.execute("a", 1, None, put("x", "1"));
         let watching = WatchInTestHistory::open(&mut script, None, watch("x", ""));
-        let delete = Op::Delete {
-            key: "x".into(),
-            range_end: "".into(),
-            prev_kv: false,
-        };
+        let delete = Op::delete("x", "");
         script.execute("a", 1, None, delete);
         script.execute("a", 1, None, Op::Compact { revision: 3 });
         script.execute("a", 1, None, put("x", "2"));
@@ -396,15 +398,11 @@ fn watch_may_miss_a_deletion_only_after_a_compaction_before_cluster_version_0_3(
     ] {
         let mut script = TestHistoryBuilder::new();
         script.execute("a", 1, None, put("x", "1"));
-        let delete = Op::Delete {
-            key: "x".into(),
-            range_end: "".into(),
-            prev_kv: false,
-        };
+        let delete = Op::delete("x", "");
         script.execute("a", 1, None, delete);
         script.execute("a", 1, None, put("x", "2"));
         if let Some(version) = installed {
-            let what = format!("install version {version} at n1");
+            let what = format!("install version {version} at n1").as_str().into();
             script.push(HistoryEventKind::Fault { what });
         }
         script.commit_internal("cluster-version", Vec::new());
@@ -416,12 +414,13 @@ fn watch_may_miss_a_deletion_only_after_a_compaction_before_cluster_version_0_3(
                 revision: compacted,
             },
         );
-        let op = Op::Watch {
+        let op = Op::Watch(WatchRequest {
             key: "x".into(),
             range_end: "".into(),
             start_revision: 3,
             for_ms: 1000,
-        };
+            options: Default::default(),
+        });
         let watching = WatchInTestHistory::open(&mut script, None, op);
         watching.end(&mut script, vec![change(4, "x", "2")], None);
         let mut history = script.history();

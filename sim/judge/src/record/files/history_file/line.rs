@@ -6,7 +6,7 @@
 use crate::record::failure::StoredFailure;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{
-    Annotation, CallStage, ClusterReport, CommittedEntry, EntryAppliedEvent, Event,
+    Annotation, CallStage, ClusterReport, CommittedEntry, EntryAppliedEvent, Event, FaultEvent,
     HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome, RaftMessageGroup,
     RefreshedOrExpiredToken, SnapshotInstalledEvent, WatchResponse,
 };
@@ -84,7 +84,7 @@ pub(super) struct EventLine {
     tokens: Option<Box<[RefreshedOrExpiredToken]>>,
     lease: Option<Box<LeaseExpiryDetails>>,
     leader: Option<bool>,
-    what: Option<String>,
+    what: Option<Box<FaultEvent<Text>>>,
     kv_hash: Option<u32>,
     auth_hash: Option<u64>,
     revision: Option<u64>,

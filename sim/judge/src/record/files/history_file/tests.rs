@@ -45,6 +45,7 @@ fn client_events() -> Vec<HistoryEventKind> {
         value: "v".into(),
         prev_kv: true,
         lease: 0,
+        options: Default::default(),
     };
     vec![
         HistoryEventKind::Started {
@@ -474,7 +475,7 @@ fn unsupported_format_version_is_rejected() {
     let newer = HEADER.replace(r#""version":1"#, r#""version":3,"more":true"#);
     assert_error(
         &[&newer],
-        ":1:1: the file has format version 2, but this program supports only versions up to 1",
+        ":1:1: the file has format version 3, but this program supports only versions up to 2",
     );
     let zero = HEADER.replace(r#""version":1"#, r#""version":0"#);
     assert_error(&[&zero], ":1:1: format version 0 is invalid");

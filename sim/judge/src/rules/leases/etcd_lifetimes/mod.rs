@@ -151,9 +151,9 @@ fn check_report(
         ));
     }
     match live[..] {
-        [lease] if !is_renewal => match lease.check_remaining(call, reply.count) {
+        [lease] if !is_renewal => match lease.check_remaining(call, reply.remaining_ttl) {
             Some(objection) => wrong_ttl(objection),
-            None => lease.check_against_checkpoints(call, *indices.start(), reply.count),
+            None => lease.check_against_checkpoints(call, *indices.start(), reply.remaining_ttl),
         },
         _ => None,
     }

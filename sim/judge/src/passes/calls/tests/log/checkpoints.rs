@@ -49,7 +49,7 @@ fn new_leader_continues_from_the_checkpoint() {
     cluster.wait(20).checkpoint(10).wait(1).elect().wait(1);
     let ask = json!({"do": "lease-time-to-live", "lease": 1});
     for (remaining, signature) in [(9, ""), (29, "lease/wrong-ttl/checkpoint-lost/after-fault")] {
-        let reply = json!({"ttl": 30, "count": remaining});
+        let reply = json!({"ttl": 30, "remaining_ttl": remaining});
         cluster.clone().call(&ask, &reply).finds(signature);
     }
     for (seconds, signature) in [(10, ""), (15, "lease/overdue/checkpoint-lost")] {

@@ -46,7 +46,7 @@ fn membership_call_succeeds_only_if_its_preconditions_hold() {
     ] {
         with_learner().ok(&op).finds_wrong(detail);
     }
-    let (mut cluster, what) = (with_learner(), "restart n3".to_owned());
+    let (mut cluster, what) = (with_learner(), "restart n3".into());
     cluster.push(HistoryEventKind::Fault { what });
     cluster.ok(&promote(3)).finds("");
 }
@@ -128,7 +128,7 @@ fn each_field_of_a_status_is_checked() {
         let index = cluster.index;
         let mut status = json!({"member": 1, "leader": 1, "term": 1, "committed": index, "size_bytes": 8, "used_bytes": 4});
         status[field] = value;
-        cluster.call(&json!({"do": "status"}), &json!({"count": index}));
+        cluster.call(&json!({"do": "status"}), &json!({"applied_index": index}));
         cluster
             .reports(json!({"status": status}))
             .finds_wrong(detail);

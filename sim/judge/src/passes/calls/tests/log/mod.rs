@@ -95,7 +95,7 @@ impl Cluster {
             member: Some(self.member),
             user: user.into(),
             auth_revision: 1_000,
-            op: Some(parse(op).in_shortest_form()),
+            op: Some(parse(op)),
             checkpoints: Vec::new(),
         });
         self.push(HistoryEventKind::Committed { entry });
@@ -296,7 +296,7 @@ fn error_that_a_healthy_voter_has_no_reason_for_is_wrong() {
 
 #[test]
 fn later_compaction_does_not_excuse_a_missing_previous_value() {
-    let watch = json!({"do": "watch-with", "key": "a", "for_ms": 1, "options": {"prev_kv": true}});
+    let watch = json!({"do": "watch", "key": "a", "for_ms": 1, "options": {"prev_kv": true}});
     let mut cluster = Cluster::new();
     let call = cluster.send(&watch);
     let watched = json!({"changes": [{"revision": 3, "key": "a", "value": "2"}], "left": true});
@@ -377,7 +377,7 @@ fn call_may_time_out_only_near_a_fault() {
     let time_out = |fault: Option<&str>| {
         let mut cluster = Cluster::new();
         let call = cluster.wait(1).send(&get("a"));
-        if let Some(what) = fault.map(str::to_owned) {
+        if let Some(what) = fault.map(Box::from) {
             cluster.push(HistoryEventKind::Fault { what });
         }
         let (code, message) = ("DeadlineExceeded".into(), "timeout".into());
@@ -433,15 +433,19 @@ fn lease_calls_report_the_state_of_the_log() {
     let renew = |lease| json!({"do": "lease-keep-alive", "lease": lease});
     let list = json!({"do": "leases"});
     let rows = [
-        (&inspect, json!({"ttl": 5, "count": 4, "names": ["k"]}), ""),
         (
             &inspect,
-            json!({"ttl": 5, "count": 4}),
+            json!({"ttl": 5, "remaining_ttl": 4, "names": ["k"]}),
+            "",
+        ),
+        (
+            &inspect,
+            json!({"ttl": 5, "remaining_ttl": 4}),
             "lease/wrong-keys/missing-key",
         ),
         (
             &inspect,
-            json!({"ttl": 5, "count": 1, "names": ["k"]}),
+            json!({"ttl": 5, "remaining_ttl": 1, "names": ["k"]}),
             "lease/wrong-ttl",
         ),
         (&inspect, json!({"ttl": -1}), "lease/reported-gone"),
@@ -461,26 +465,24 @@ fn fault_widens_the_bounds_on_the_remaining_ttl() {
     let inspect = json!({"do": "lease-time-to-live", "lease": 1});
     let wrong = "lease/wrong-ttl/after-fault";
     for (remaining, signature) in [(1, wrong), (2, ""), (6, ""), (7, wrong)] {
-        let (mut cluster, what) = (with_lease(), "pause n2".to_owned());
+        let (mut cluster, what) = (with_lease(), "pause n2".into());
         cluster.wait(2).push(HistoryEventKind::Fault { what });
         cluster
-            .call(&inspect, &json!({"ttl": 5, "count": remaining}))
+            .call(&inspect, &json!({"ttl": 5, "remaining_ttl": remaining}))
             .finds(signature);
     }
 }
 
 #[test]
 fn missing_lease_in_a_read_does_not_hide_a_later_wrong_response() {
-    let read = json!({"do": "get-with", "key": "k", "options": {"keys_only": true}});
+    let read = json!({"do": "get", "key": "k", "options": {"keys_only": true}});
     let pair =
         json!({"key": "k", "value": "", "create_revision": 3, "mod_revision": 3, "version": 1});
-    let reply = |lease| json!({"kvs": [pair], "count": 1, "names": [lease]});
-    with_lease().call(&read, &reply("lease 1")).finds("");
+    let reply = |lease| json!({"kvs": [pair], "count": 1, "leases": [lease]});
+    with_lease().call(&read, &reply(1)).finds("");
     let mut cluster = with_lease();
-    cluster
-        .call(&read, &reply("lease 0"))
-        .finds("kv/missing-lease");
-    cluster.call(&read, &reply("lease 2"));
+    cluster.call(&read, &reply(0)).finds("kv/missing-lease");
+    cluster.call(&read, &reply(2));
     cluster.finds("kv/missing-lease order/none/wrong-response/kv");
 }
 
@@ -558,7 +560,7 @@ fn order_of_ties_does_not_make_a_read_look_revoked() {
     let pairs = keys.iter().rev().zip((3..16).rev()).map(|(key, at)| {
         json!({"key": key, "value": "1", "create_revision": at, "mod_revision": at, "version": 1})
     });
-    let reply = json!({"kvs": Vec::from_iter(pairs), "count": 13, "names": vec!["lease 0"; 13]});
+    let reply = json!({"kvs": Vec::from_iter(pairs), "count": 13, "leases": vec![0; 13]});
     for key in &keys {
         cluster.ok(&put(key, "1"));
     }
@@ -569,7 +571,7 @@ fn order_of_ties_does_not_make_a_read_look_revoked() {
         .calls;
     let root = cluster.token.replace(alice);
     let read = cluster.send(
-        &json!({"do": "get-with", "key": "t", "range_end": "u", "options": {"sort_by": "version"}}),
+        &json!({"do": "get", "key": "t", "range_end": "u", "options": {"sort_by": "version"}}),
     );
     cluster.token = root;
     cluster.ok(&json!({"do": "revoke-role", "user": "alice", "role": ROOT}));

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 fn stream_may_end_in_the_same_microsecond_as_its_member() {
     let mut cluster = Cluster::new();
     let call = cluster.send(&json!({"do": "watch", "key": "a", "for_ms": 3_000}));
-    let what = "kill n1".to_owned();
+    let what = "kill n1".into();
     cluster.wait(1).push(HistoryEventKind::Fault { what });
     cluster.now_us -= 100;
     cluster.answer(call, &json!({"watched": {}})).finds("");
@@ -112,18 +112,16 @@ fn each_response_on_a_watch_stream_is_checked() {
 /// Returns a cluster in which a watch with `options` has got the puts of revisions 3 and 4, and the `further` responses.
 fn with_watch_stream(options: &Value, further: &[Value]) -> Cluster {
     let mut cluster = Cluster::new();
-    let watch = json!({"do": "watch-with", "key": "a", "for_ms": 4_000, "options": options});
+    let watch = json!({"do": "watch", "key": "a", "for_ms": 4_000, "options": options});
     let call = cluster.send(&watch);
     cluster.ok(&put("a", "2")).ok(&put("a", "2")).wait(4);
     let responses = [&[json!({"created": true})], further].concat();
     let responses = serde_json::from_value(responses.into()).unwrap();
     cluster.push(HistoryEventKind::WatchStream { call, responses });
     let changes = [3, 4].map(|revision| json!({"revision": revision, "key": "a", "value": "2"}));
-    let watched = json!({"changes": changes, "left": true});
-    cluster.answer(
-        call,
-        &json!({"revision": 2, "watched": watched, "responses": [{"revision": 4, "count": 2}]}),
-    );
+    let progress = json!([{"revision": 4, "events_before": 2}]);
+    let watched = json!({"changes": changes, "left": true, "progress": progress});
+    cluster.answer(call, &json!({"revision": 2, "watched": watched}));
     cluster
 }
 
@@ -158,16 +156,15 @@ fn periodic_notification_does_not_answer_a_progress_request() {
 
 #[test]
 fn progress_notification_follows_the_events_before_it() {
-    let watch =
-        json!({"do": "watch-with", "key": "a", "for_ms": 4_000, "options": {"progress": true}});
+    let watch = json!({"do": "watch", "key": "a", "for_ms": 4_000, "options": {"progress": true}});
     let rows = [
-        (json!([{"revision": 3, "count": 1}]), ""),
+        (json!([{"revision": 3, "events_before": 1}]), ""),
         (
-            json!([{"revision": 3}]),
+            json!([{"revision": 3, "events_before": 0}]),
             "watch/wrong-progress/before-events",
         ),
         (
-            json!([{"revision": 9, "count": 1}]),
+            json!([{"revision": 9, "events_before": 1}]),
             "watch/wrong-progress/unexpected",
         ),
         (json!([]), "watch/wrong-progress/overdue"),
@@ -175,8 +172,9 @@ fn progress_notification_follows_the_events_before_it() {
     for (notifications, signature) in rows {
         let mut cluster = Cluster::new();
         let call = cluster.send(&watch);
-        let watched = json!({"changes": [{"revision": 3, "key": "a", "value": "2"}], "left": true});
-        let reply = json!({"revision": 2, "responses": notifications, "watched": watched});
+        let changes = json!([{"revision": 3, "key": "a", "value": "2"}]);
+        let watched = json!({"changes": changes, "left": true, "progress": notifications});
+        let reply = json!({"revision": 2, "watched": watched});
         cluster.ok(&put("a", "2")).wait(4).answer(call, &reply);
         cluster.finds(signature);
     }

@@ -161,6 +161,7 @@ fn automatic_compaction_must_have_the_result_that_the_model_expects() {
         revision: 2,
         count_only: false,
         in_parts: false,
+        options: None,
     };
     script.read_at("a", 2, None, old, index);
     assert_passes(&script.history());

@@ -5,7 +5,7 @@ use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{
-    ClusterJwtSettings, HistoryEventKind, IssuedJwt, Op, Outcome, WatchCallResult,
+    ClusterJwtSettings, HistoryEventKind, IssuedJwt, Op, Outcome, WatchCallResult, WatchRequest,
 };
 
 /// JWT TTL in these tests, in milliseconds.
@@ -115,10 +115,13 @@ fn jwt_with_an_old_auth_revision_is_rejected_for_kv_calls_but_not_for_admin_call
     assert_passes(&script.history());
 
     let (mut script, root, alice) = logged_in();
-    script.execute("root", 1, Some(root), user_add("bob", "b"));
+    let change = script.execute("root", 1, Some(root), user_add("bob", "b"));
     let call = script.force_allow("alice", 3, Some(alice), put("/app/x", "2"));
-    let words = ["should have been refused with `revision of auth store is old`"];
-    assert_violates(&script.history(), "P1", &[call], &words);
+    let words = [
+        "should have been refused with `revision of auth store is old`",
+        "made its JWT old",
+    ];
+    assert_violates(&script.history(), "P1", &[call, change], &words);
 }
 
 #[test]
@@ -375,12 +378,13 @@ fn idle_watch_must_end_when_the_key_of_its_jwt_is_removed() {
             call: alice,
             signing_key: 1,
         });
-        let op = Op::Watch {
+        let op = Op::Watch(WatchRequest {
             key: "/app/x".into(),
             range_end: "".into(),
             start_revision: 0,
             for_ms: 9_000,
-        };
+            options: Default::default(),
+        });
         let watch = script.invoke("alice", 2, Some(alice), op);
         let index = script.applied(2);
         let mut reply = script.serve(watch, index).unwrap();

@@ -1,0 +1,262 @@
+//! Collects the calls of one or more files into a history of the model `auth`.
+
+use super::super::calls::build_history;
+use super::super::event::{JepsenEvent, JepsenEventType};
+use super::super::parse_error::JepsenParseError;
+use super::super::source::Source;
+use super::decoder::AuthEventDecoder;
+use super::resolution::readings;
+use super::times::{TimeUnit, Times, are_ordered};
+use crate::auth::{
+    Auth, AuthCheck, AuthOperation, AuthResponse, Clock, InputNotes, Level, TimedCall,
+    UNNAMED_CLIENT,
+};
+use gatehouse_judge::linearizability::RecordedCall;
+use gatehouse_judge::text::Text;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+/// Maximum number of errors or fields that a warning lists.
+const LISTED_MAX: usize = 8;
+
+/// The fields in which `auth_recorder.py` names its version, and the reason why it gave up.
+const RECORDER_FIELDS: [&str; 2] = ["recorder", GAVE_UP];
+const GAVE_UP: &str = "gave-up";
+
+const DOUBTFUL_UNIT: &str = "the unit of the times is uncertain; set it with --time-unit";
+
+#[derive(Default)]
+pub(in super::super) struct AuthReader {
+    /// Each call with the number of its file.
+    calls: Vec<(usize, TimedCall)>,
+    notes: InputNotes,
+    /// The successful login of each token.
+    logins: BTreeMap<Text, AuthOperation>,
+    position_unit: &'static str,
+    time_units: BTreeSet<&'static str>,
+    /// The first and the last time of each file.
+    spans: Vec<(i128, i128)>,
+    longest_ttl: Option<Duration>,
+    is_unordered: bool,
+    is_unit_doubtful: bool,
+    has_long_calls: bool,
+}
+
+impl AuthReader {
+    /// Adds the calls of a file. `merged` is its name, if the history has several.
+    pub(in super::super) fn add(
+        &mut self,
+        source: &Source<'_>,
+        merged: Option<&Path>,
+        unit: Option<TimeUnit>,
+        needs_times: bool,
+    ) -> Result<(), JepsenParseError> {
+        let decoder = AuthEventDecoder::new(&source.events);
+        let history = build_history(source.text, &source.events, &decoder)?;
+        let prefix = merged.map_or_else(String::new, |file| format!("{}: ", file.display()));
+        self.warn_of_ignored(source, decoder, &prefix);
+        self.position_unit = history.unit;
+        // A history does not number the events of this type.
+        let events = Vec::from_iter(
+            source
+                .events
+                .iter()
+                .filter(|it| it.stage != JepsenEventType::Info),
+        );
+        let answered = history.calls.iter().filter(|it| it.answer().is_some());
+        let answered = Vec::from_iter(answered.map(|it| (it.sent, it.interval().returned)));
+        for call in &history.calls {
+            if let AuthOperation::Login { ttl, .. } = call.call.operation {
+                self.longest_ttl = self.longest_ttl.max(ttl);
+            }
+        }
+        let needs_times = needs_times || self.longest_ttl.is_some();
+        self.is_unordered |= merged.is_some() || source.has_rows();
+        let times = match Times::of(&events, &answered, unit, source.has_rows()) {
+            Ok(Times {
+                nanoseconds,
+                description,
+                is_doubtful,
+                has_long_calls,
+            }) => {
+                self.is_unordered |= !nanoseconds.is_sorted();
+                self.is_unit_doubtful |= is_doubtful;
+                self.has_long_calls |= has_long_calls;
+                self.time_units.extend(events.first().map(|_| description));
+                let all = nanoseconds.iter().copied();
+                self.spans.extend(all.clone().min().zip(all.max()));
+                nanoseconds
+            }
+            Err(error) if needs_times || self.is_unordered || !are_ordered(&events) => {
+                return Err(error);
+            }
+            Err(_) => {
+                if events.iter().any(|event| event.time.is_some()) {
+                    let warning =
+                        "some times are missing or unreadable, so the order of the lines was used";
+                    self.notes.warnings.push(warning.to_owned());
+                }
+                vec![0; events.len()]
+            }
+        };
+        for mut call in history.calls {
+            let last = call
+                .answer()
+                .map_or(call.sent, |_| call.interval().returned);
+            let (start, end) = (times[call.sent], times[last]);
+            if end < start {
+                let what = "the time of this response is before that of its request";
+                return Err(JepsenParseError::new(events[last].at, what));
+            }
+            self.add_login(&call, events[last])?;
+            let is_named = !events[last].process.is_empty();
+            let client = if is_named {
+                &call.client
+            } else {
+                UNNAMED_CLIENT
+            };
+            call.client = format!("{prefix}{client}").into();
+            self.calls
+                .push((self.spans.len(), TimedCall { call, start, end }));
+        }
+        Ok(())
+    }
+
+    pub(in super::super) fn finish(
+        mut self,
+        level: Level,
+        tolerance: Option<Duration>,
+        initial_value: Text,
+    ) -> Result<AuthCheck, JepsenParseError> {
+        self.remove_reused_labels();
+        let clock = match tolerance.or(self.is_unordered.then_some(Duration::ZERO)) {
+            _ if self.time_units.is_empty() => Clock::Missing,
+            Some(tolerance) => Clock::Unordered(tolerance),
+            None => Clock::Ordered,
+        };
+        let times = self.calls.iter().flat_map(|(_, it)| [it.start, it.end]);
+        let is_ordered_by_time = matches!(clock, Clock::Unordered(_));
+        if is_ordered_by_time && self.calls.len() > 1 && times.clone().min() == times.max() {
+            let what = "all times are equal, so the calls have no order; record more digits";
+            return Err(JepsenParseError::new(0, what));
+        }
+        let (recording, strict) = readings(self.calls, clock, self.position_unit, initial_value);
+        let bound = level.bound().filter(|bound| *bound < Duration::MAX);
+        let length = recording
+            .times
+            .last()
+            .map(|it| it.saturating_sub(tolerance.unwrap_or_default()));
+        let is_too_long = |time| length.is_some_and(|length| time >= length);
+        let is_short = bound.is_some_and(is_too_long);
+        let unit_error = |subject| {
+            let what = format!("{subject} is longer than the history, and {DOUBTFUL_UNIT}");
+            Err(JepsenParseError::new(0, what))
+        };
+        if self.is_unit_doubtful && self.longest_ttl.max(tolerance).is_some_and(is_too_long) {
+            return unit_error("a `ttl` or the clock tolerance");
+        }
+        let (starts, ends): (Vec<_>, Vec<_>) = self.spans.into_iter().unzip();
+        let warnings = [
+            (self.is_unit_doubtful || self.has_long_calls, DOUBTFUL_UNIT),
+            (
+                is_short,
+                "the bound is longer than the history, so no delay can exceed it",
+            ),
+            (
+                starts.iter().max() > ends.iter().min(),
+                "one file ends before another begins; check that they use the same clock and time zone",
+            ),
+        ];
+        let warnings = warnings.iter().filter(|(applies, _)| *applies);
+        self.notes
+            .warnings
+            .extend(warnings.map(|(_, text)| (*text).to_owned()));
+        self.notes.times =
+            (clock != Clock::Missing).then(|| Vec::from_iter(self.time_units).join(" and "));
+        let check = AuthCheck::new(recording, strict, level, self.notes);
+        // A violation of a bound that covers the whole history is one in every unit.
+        if is_short && self.is_unit_doubtful && check.report().violations.is_empty() {
+            return unit_error("the bound");
+        }
+        Ok(check)
+    }
+
+    fn add_login(
+        &mut self,
+        call: &RecordedCall<Auth>,
+        response: &JepsenEvent<'_>,
+    ) -> Result<(), JepsenParseError> {
+        if let login @ AuthOperation::Login { ttl, .. } = &call.call.operation
+            && let Some(token) = call.answer().and_then(AuthResponse::result)
+            && let Some(earlier) = self.logins.insert(token.clone(), login.clone())
+            && (earlier != *login || ttl.is_some())
+        {
+            let what = "a login with another user, password or expiry returned this token too; give each token its own label";
+            return Err(JepsenParseError::new(response.at, what));
+        }
+        Ok(())
+    }
+
+    /// A recorder may reuse the label of a login that timed out. The label then names the token of the other login.
+    fn remove_reused_labels(&mut self) {
+        let calls = self
+            .calls
+            .iter_mut()
+            .rev()
+            .map(|(_, timed)| &mut timed.call);
+        for call in calls.filter(|call| call.answer().is_none() && !call.is_withdrawn()) {
+            let login = call.call.operation.clone();
+            if let AuthOperation::Login { token, .. } = &mut call.call.operation
+                && let Some(label) = token.clone()
+                && *self.logins.entry(label).or_insert_with(|| login.clone()) != login
+            {
+                *token = None;
+            }
+        }
+    }
+
+    fn warn_of_ignored(
+        &mut self,
+        source: &Source<'_>,
+        decoder: AuthEventDecoder<'_>,
+        prefix: &str,
+    ) {
+        self.notes.ignored_denials += decoder.ignored_denials.get();
+        let mut errors = Vec::from_iter(decoder.ignored.into_inner());
+        errors.sort_by_key(|(_, (count, _))| Reverse(*count));
+        let errors = errors.iter().take(LISTED_MAX).map(|(code, (count, at))| {
+            format!("{count} {code} (first on line {})", source.line_of(*at))
+        });
+        self.notes.has_recorder_given_up |= source.ignored_fields.contains(GAVE_UP);
+        let fields = source.ignored_fields.iter();
+        let fields = fields.filter(|it| !RECORDER_FIELDS.contains(&it.as_str()));
+        let fields = fields.take(LISTED_MAX).cloned();
+        let unknown = source
+            .events
+            .iter()
+            .filter(|it| source.has_rows() && it.has_error && it.stage == JepsenEventType::Info);
+        let unknown = Vec::from_iter(unknown);
+        let mut allowed = unknown.clone();
+        allowed.retain(|it| it.is_allowed == Some(true));
+        let [unknown, allowed] = [unknown, allowed].map(|events| {
+            let line = source.line_of(events.first()?.at);
+            Some(format!("{} (first on line {line})", events.len()))
+        });
+        for (what, list) in [
+            ("ignored errors", Vec::from_iter(errors)),
+            ("errors read as unknown outcomes", Vec::from_iter(unknown)),
+            (
+                "errors despite `allowed: true`, which can hide a violation",
+                Vec::from_iter(allowed),
+            ),
+            ("ignored fields", fields.collect()),
+        ] {
+            if !list.is_empty() {
+                let warning = format!("{prefix}{what}: {}", list.join(", "));
+                self.notes.warnings.push(warning);
+            }
+        }
+    }
+}
