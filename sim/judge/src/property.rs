@@ -30,7 +30,7 @@ macro_rules! properties {
             }
 
             /// Returns the property with this identifier.
-            pub fn from_id(id: &str) -> Option<Property> {
+            pub(crate) fn from_id(id: &str) -> Option<Property> {
                 match id {
                     $($id => Some(Property::$variant),)*
                     _ => None,

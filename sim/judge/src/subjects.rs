@@ -55,7 +55,7 @@ impl Subjects {
 
     /// Adds calls that prove the failure.
     #[must_use]
-    pub fn with_calls(mut self, calls: impl IntoIterator<Item = u64>) -> Subjects {
+    pub(crate) fn with_calls(mut self, calls: impl IntoIterator<Item = u64>) -> Subjects {
         self.calls.extend(calls);
         self
     }

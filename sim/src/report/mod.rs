@@ -91,7 +91,7 @@ pub fn race(history: &History, verdict: &Verdict) -> Vec<String> {
 }
 
 /// Returns the numbers of the calls that [`race`] describes.
-pub fn calls_in_race(history: &History, finding: &Verdict) -> impl Iterator<Item = u64> {
+pub(crate) fn calls_in_race(history: &History, finding: &Verdict) -> impl Iterator<Item = u64> {
     let steps = race::steps(history, finding, TERMINAL_STEPS_MAX);
     steps.into_iter().filter_map(|step| step.call)
 }

@@ -166,7 +166,7 @@ impl Cell {
     }
 
     /// Whether the member restarts or joins before the call, because no call lasts through that.
-    pub fn has_state_first(&self) -> bool {
+    pub(crate) fn has_state_first(&self) -> bool {
         self.phase != Phase::After && matches!(self.state, State::Restarted | State::Joined)
     }
 

@@ -110,7 +110,7 @@ impl Plan {
     }
 
     /// Returns an estimate of the bytes and database rows that the set-up and all clients cause the cluster to process.
-    pub fn total_work(&self) -> NetworkAndDiskLoadEstimate {
+    pub(crate) fn total_work(&self) -> NetworkAndDiskLoadEstimate {
         let clients = self.clients.iter().flat_map(|client| {
             let copies = client.copies.unwrap_or(1);
             client.steps.iter().map(move |step| (step, copies))
@@ -127,20 +127,20 @@ impl Plan {
     }
 
     /// Returns the time needed to send the bytes of `work` from one member to another, in milliseconds.
-    pub fn transfer_ms(&self, work: NetworkAndDiskLoadEstimate) -> u64 {
+    pub(crate) fn transfer_ms(&self, work: NetworkAndDiskLoadEstimate) -> u64 {
         let bandwidth = self.network.bandwidth_kbit;
         bandwidth.map_or(0, |kbit| (work.bytes * 8).div_ceil(kbit))
     }
 
     /// Returns the time that the slowest member needs to apply `work`, in milliseconds.
-    pub fn apply_ms(&self, work: NetworkAndDiskLoadEstimate) -> u64 {
+    pub(crate) fn apply_ms(&self, work: NetworkAndDiskLoadEstimate) -> u64 {
         let row_us = self.cluster.row_us.map_or(0, |span| span.high);
         (work.rows * row_us).div_ceil(1_000)
     }
 
     /// Returns the shortest election timeout that is safe for the speed of the plan's network, disks and CPUs, in
     /// milliseconds. The result is the time of five network round trips plus two iterations of a member's event loop.
-    pub fn suitable_election_ms(&self) -> u64 {
+    pub(crate) fn suitable_election_ms(&self) -> u64 {
         // One iteration applies the work in flight, which includes a deletion that is too small for extra heartbeats.
         let deleted = u64::from(self.has_op(may_delete_many_keys)) * LARGE_DELETION_KEYS;
         let written = self.peak_work().rows + deleted;

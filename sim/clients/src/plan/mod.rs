@@ -55,9 +55,9 @@ pub use race::{Dependency, LabelledStep, Race};
 pub use random_range::RandomRange;
 pub use read::{PlanReadError, read};
 pub use staleness::MaxStaleness;
+pub(crate) use step::DEFAULT_SESSION;
 pub use step::{
-    DEFAULT_SESSION, ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS,
-    TokenForgery,
+    ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS, TokenForgery,
 };
 pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation, ScheduledCrash};
 pub use write::text;

@@ -22,7 +22,7 @@ impl RaceEvent {
     pub const CALL_COMMITTED: RaceEvent = RaceEvent::of_call(CallStage::Committed);
     pub const CALL_APPLIED: RaceEvent = RaceEvent::of_call(CallStage::Applied);
     pub const CALL_ANSWERED: RaceEvent = RaceEvent::of_call(CallStage::Answered);
-    pub const CHANGE_CHECKED: RaceEvent = RaceEvent::of_change(CallStage::Checked);
+    pub(crate) const CHANGE_CHECKED: RaceEvent = RaceEvent::of_change(CallStage::Checked);
     pub const CHANGE_COMMITTED: RaceEvent = RaceEvent::of_change(CallStage::Committed);
     pub const CHANGE_APPLIED: RaceEvent = RaceEvent::of_change(CallStage::Applied);
     pub const CHANGE_ANSWERED: RaceEvent = RaceEvent::of_change(CallStage::Answered);

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub const TIMEOUT_MS: u64 = 2_000;
 
 /// Default for the `session` field of a step. That field is the name under which a client stores an auth token.
-pub const DEFAULT_SESSION: &str = "default";
+pub(crate) const DEFAULT_SESSION: &str = "default";
 
 /// One step of a client or of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -189,7 +189,7 @@ impl ExpectedOutcome {
     }
 
     /// Returns whether the expectation is about the end of a watch.
-    pub fn needs_watch(self) -> bool {
+    pub(crate) fn needs_watch(self) -> bool {
         matches!(self, ExpectedOutcome::Cancelled | ExpectedOutcome::Open)
     }
 

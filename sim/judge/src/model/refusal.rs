@@ -201,7 +201,7 @@ impl Refusal {
     }
 
     /// Returns the error whose message, without etcd's prefix, is `text`.
-    pub fn from_text(text: &str) -> Option<Refusal> {
+    pub(crate) fn from_text(text: &str) -> Option<Refusal> {
         Refusal::ALL
             .into_iter()
             .find(|refusal| refusal.text() == text)

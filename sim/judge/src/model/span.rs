@@ -64,7 +64,7 @@ impl KeyRange {
 
     /// Returns whether the whole range lies before `key`. This is the case if the range's exclusive end is less than or
     /// equal to `key`.
-    pub fn ends_before(&self, key: &str) -> bool {
+    pub(crate) fn ends_before(&self, key: &str) -> bool {
         self.end
             .as_ref()
             .is_some_and(|end| key.as_bytes() >= end.as_slice())

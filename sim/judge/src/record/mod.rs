@@ -296,7 +296,7 @@ impl History {
     }
 
     /// Returns the finding with which the history ends, or `ok`.
-    pub fn recorded_finding(&self) -> Verdict {
+    pub(crate) fn recorded_finding(&self) -> Verdict {
         self.end()
             .and_then(Result::err)
             .cloned()

@@ -211,7 +211,7 @@ fn user_suffix(user: &str) -> String {
 }
 
 /// Describes a request of the v2 API, such as `quorum get /k`.
-pub fn describe_v2_request(ask: &V2Ask) -> String {
+pub(crate) fn describe_v2_request(ask: &V2Ask) -> String {
     let list = |items: &[Text]| {
         let quoted: Vec<String> = items
             .iter()
@@ -425,7 +425,7 @@ pub(crate) fn range(key: &str, range_end: &str) -> String {
 }
 
 /// Returns the numbers that follow `prefix` in `text`, wherever `prefix` begins a word.
-pub fn numbers_after<'t>(prefix: &'t str, text: &'t str) -> impl Iterator<Item = u64> + 't {
+pub(crate) fn numbers_after<'t>(prefix: &'t str, text: &'t str) -> impl Iterator<Item = u64> + 't {
     text.match_indices(prefix).filter_map(move |(at, _)| {
         let rest = &text[at + prefix.len()..];
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;

@@ -114,7 +114,7 @@ const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 13] = [
 
 impl RuleSet {
     /// Returns whether `behaviour` is correct under this rule set.
-    pub fn tolerates(self, behaviour: ToleratedServerBehaviour) -> bool {
+    pub(crate) fn tolerates(self, behaviour: ToleratedServerBehaviour) -> bool {
         let mut rows = TABLE.iter();
         rows.any(|(row, rule_sets, _)| *row == behaviour && rule_sets.contains(&self))
     }

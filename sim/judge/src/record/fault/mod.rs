@@ -227,7 +227,7 @@ impl<'t> FaultEvent<&'t str> {
     }
 
     /// Returns the member whose disk begins to fail or delay operations.
-    pub fn member_with_disk_fault(self) -> Option<u64> {
+    pub(crate) fn member_with_disk_fault(self) -> Option<u64> {
         match self {
             Self::DiskFails { member, .. }
             | Self::DiskFailsNext { member, .. }
