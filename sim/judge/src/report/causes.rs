@@ -123,90 +123,6 @@ fn can_follow(cause: &ViolationCause, details: &str) -> bool {
     details.next().is_none()
 }
 
-pub(crate) const KEY_PERMISSION: ViolationCause = ViolationCause {
-    signature: "kv/permission",
-    property: Property::P2,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a key-value call succeeded without the permission for its keys",
-};
-
-pub(crate) const PREV_KV: ViolationCause = ViolationCause {
-    signature: "kv/prev-kv",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a put or delete with prev_kv succeeded without read permission",
-};
-
-pub(crate) const PUT_LEASE: ViolationCause = ViolationCause {
-    signature: "put/lease",
-    property: Property::P1,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a put used a lease whose keys the caller may not write",
-};
-
-pub(crate) const TXN_NESTED: ViolationCause = ViolationCause {
-    signature: "txn/nested",
-    property: Property::P1,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a nested transaction succeeded without the permission for its keys",
-};
-
-pub(crate) const TXN_PREV_KV: ViolationCause = ViolationCause {
-    signature: "txn/prev-kv",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a transaction with prev_kv succeeded without read permission",
-};
-
-pub(crate) const TXN_LEASE: ViolationCause = ViolationCause {
-    signature: "txn/lease",
-    property: Property::P1,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a put in a transaction used a lease whose keys the caller may not write",
-};
-
-pub(crate) const WATCH_PERMISSION: ViolationCause = ViolationCause {
-    signature: "watch/permission",
-    property: Property::P13,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a watch was created without read permission",
-};
-
-pub(crate) const WATCH_OPEN_ENDED: ViolationCause = ViolationCause {
-    signature: "watch/open-ended",
-    property: Property::P14,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "an open-ended watch was created with read permission for only a part of its range",
-};
-
-pub(crate) const WATCH_OUTLIVES_PERMISSION: ViolationCause = ViolationCause {
-    signature: "watch/outlives-permission",
-    property: Property::P13,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a watch delivered an event after its user had lost the permission",
-};
-
-pub(crate) const WATCH_EVENT_OUTSIDE: ViolationCause = ViolationCause {
-    signature: "watch/event-outside-range",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a watch delivered an event from outside its range",
-};
-
-pub(crate) const WATCH_EVENTS: ViolationCause = ViolationCause {
-    signature: "watch/wrong-events",
-    property: Property::P11,
-    impact: ViolationImpact::StaleRead,
-    headline: "a watch skipped, repeated, reordered or invented an event",
-};
-
-pub(crate) const LEASE_ANONYMOUS: ViolationCause = ViolationCause {
-    signature: "lease/anonymous",
-    property: Property::P1,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a lease call succeeded without a valid token",
-};
-
 /// [`LEASE_ANONYMOUS`] for a call that only reads.
 pub(crate) const LEASE_ANONYMOUS_READ: ViolationCause = ViolationCause {
     property: Property::P12,
@@ -214,386 +130,135 @@ pub(crate) const LEASE_ANONYMOUS_READ: ViolationCause = ViolationCause {
     ..LEASE_ANONYMOUS
 };
 
-pub(crate) const LEASE_REVOKE: ViolationCause = ViolationCause {
-    signature: "lease-revoke/keys",
-    property: Property::P1,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "LeaseRevoke succeeded without write permission for the lease's keys",
-};
+/// Defines a constant for each row `NAME = signature, property, impact, headline;`, and the list of all.
+macro_rules! causes {
+    ($($name:ident = $signature:literal, $property:ident, $impact:ident, $headline:literal;)*) => {
+        $(pub(crate) const $name: ViolationCause = ViolationCause {
+            signature: $signature,
+            property: Property::$property,
+            impact: ViolationImpact::$impact,
+            headline: $headline,
+        };)*
 
-pub(crate) const LEASE_KEEP_ALIVE: ViolationCause = ViolationCause {
-    signature: "lease-keep-alive/keys",
-    property: Property::P1,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "LeaseKeepAlive succeeded without write permission for the lease's keys",
-};
+        pub(crate) const ALL: &[ViolationCause] = &[$($name),*];
+    };
+}
 
-pub(crate) const LEASE_TIME_TO_LIVE: ViolationCause = ViolationCause {
-    signature: "lease-time-to-live/keys",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "LeaseTimeToLive with keys succeeded without read permission for the lease's keys",
-};
-
-pub(crate) const LEASE_UNREADABLE_KEY: ViolationCause = ViolationCause {
-    signature: "lease/unreadable-key",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a lease listed a key that the caller may not read",
-};
-
-pub(crate) const LEASE_LIST: ViolationCause = ViolationCause {
-    signature: "leases/keys",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "LeaseLeases succeeded without read permission for the keys of all leases",
-};
-
-pub(crate) const LEASE_WRONG_KEYS: ViolationCause = ViolationCause {
-    signature: "lease/wrong-keys",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "a lease listed the wrong keys, or a key outlived its lease",
-};
-
-pub(crate) const QUEUE_PERMISSION: ViolationCause = ViolationCause {
-    signature: "lock/permission",
-    property: Property::P19,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a lock or election call succeeded without the permission for its keys",
-};
-
-pub(crate) const QUEUE_WRONG_HOLDER: ViolationCause = ViolationCause {
-    signature: "lock/wrong-holder",
-    property: Property::P19,
-    impact: ViolationImpact::StaleRead,
-    headline: "a lock or election had two holders, or a leader that never campaigned",
-};
-
-pub(crate) const CLUSTER_INFO_ANONYMOUS: ViolationCause = ViolationCause {
-    signature: "cluster-info/anonymous",
-    property: Property::P16,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "Status, MemberList or the list of alarms succeeded without a valid token",
-};
-
-pub(crate) const COMPACT: ViolationCause = ViolationCause {
-    signature: "compact/permission",
-    property: Property::P16,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "Compact was allowed to a caller who is not an administrator",
-};
-
-pub(crate) const ALARM: ViolationCause = ViolationCause {
-    signature: "alarm/permission",
-    property: Property::P16,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a change of alarms was allowed to a caller who is not an administrator",
-};
-
-pub(crate) const MEMBERSHIP: ViolationCause = ViolationCause {
-    signature: "membership/permission",
-    property: Property::P16,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a membership change was allowed to a caller who is not an administrator",
-};
-
-pub(crate) const SNAPSHOT: ViolationCause = ViolationCause {
-    signature: "snapshot/permission",
-    property: Property::P16,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "Snapshot was allowed to a caller who is not an administrator",
-};
-
-pub(crate) const MAINTENANCE: ViolationCause = ViolationCause {
-    signature: "maintenance/permission",
-    property: Property::P16,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "Defragment, Hash or MoveLeader was allowed to a caller who is not an administrator",
-};
-
-pub(crate) const AUTH_PERMISSION: ViolationCause = ViolationCause {
-    signature: "auth/permission",
-    property: Property::P16,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a call on users or roles was allowed to a caller who is not an administrator",
-};
-
-pub(crate) const INVALID_TOKEN_ACCEPTED: ViolationCause = ViolationCause {
-    signature: "token/invalid-accepted",
-    property: Property::P6,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "an invalid token was accepted",
-};
-
-pub(crate) const VALID_TOKEN_REJECTED: ViolationCause = ViolationCause {
-    signature: "token/valid-rejected",
-    property: Property::P7,
-    impact: ViolationImpact::WrongRefusal,
-    headline: "a valid token was rejected",
-};
-
-pub(crate) const OLD_AUTH_REVISION: ViolationCause = ViolationCause {
-    signature: "token/old-auth-revision",
-    property: Property::P18,
-    impact: ViolationImpact::WrongRefusal,
-    headline: "a call with a simple token was rejected with `revision of auth store is old`",
-};
-
-pub(crate) const WRONG_DENIAL: ViolationCause = ViolationCause {
-    signature: "permission/wrongly-denied",
-    property: Property::P3,
-    impact: ViolationImpact::WrongRefusal,
-    headline: "a call was denied although the caller had the permission",
-};
-
-pub(crate) const WRONG_LOGIN: ViolationCause = ViolationCause {
-    signature: "login/wrong-result",
-    property: Property::P5,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a login was wrongly accepted or rejected",
-};
-
-pub(super) const MEMBERS_DISAGREE: ViolationCause = ViolationCause {
-    signature: "members/disagree",
-    property: Property::P9,
-    impact: ViolationImpact::MembersDisagree,
-    headline: "members hold different states",
-};
-
-pub(crate) const NO_ORDER: ViolationCause = ViolationCause {
-    signature: "order/none",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "no order of the calls explains the responses",
-};
-
-pub(crate) const STALE_READ: ViolationCause = ViolationCause {
-    signature: "order/none/stale-read",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "a read returned an older state than its member may serve",
-};
-
-pub(crate) const LOST_WRITE: ViolationCause = ViolationCause {
-    signature: "order/none/lost-write",
-    property: Property::P11,
-    impact: ViolationImpact::StaleRead,
-    headline: "a member has lost a committed write",
-};
-
-pub(crate) const UNCOMMITTED_WRITE: ViolationCause = ViolationCause {
-    signature: "order/none/uncommitted-write",
-    property: Property::P11,
-    impact: ViolationImpact::StaleRead,
-    headline: "a write was acknowledged before it was committed",
-};
-
-pub(crate) const UNREQUESTED_WRITE: ViolationCause = ViolationCause {
-    signature: "order/none/unrequested-write",
-    property: Property::P11,
-    impact: ViolationImpact::StaleRead,
-    headline: "the log has a write that no call requested",
-};
-
-pub(crate) const REJECTED_WRITE_APPLIED: ViolationCause = ViolationCause {
-    signature: "order/none/rejected-write-applied",
-    property: Property::P1,
-    impact: ViolationImpact::StaleRead,
-    headline: "a member has applied a write that must be rejected",
-};
-
-pub(crate) const WRONG_RESPONSE: ViolationCause = ViolationCause {
-    signature: "order/none/wrong-response",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "a response contradicts the committed log",
-};
-
-pub(crate) const MISSING_LEASE: ViolationCause = ViolationCause {
-    signature: "kv/missing-lease",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "a read with keys_only lacked the leases of its keys",
-};
-
-pub(crate) const READ_WITHOUT_ACCESS: ViolationCause = ViolationCause {
-    signature: "kv/read-without-access",
-    property: Property::P12,
-    impact: ViolationImpact::DataDisclosed,
-    headline: "a read returned data from a time at which its caller had no access",
-};
-
-pub(crate) const WRONG_HEADER: ViolationCause = ViolationCause {
-    signature: "call/wrong-header",
-    property: Property::P4,
-    impact: ViolationImpact::StaleRead,
-    headline: "a response has a revision or an index that its member did not have",
-};
-
-pub(crate) const WRONG_CLUSTER_RESPONSE: ViolationCause = ViolationCause {
-    signature: "members/wrong-response",
-    property: Property::P4,
-    impact: ViolationImpact::WrongStatus,
-    headline: "a response about the members, their alarms or their status was wrong",
-};
-
-pub(crate) const WRONG_ERROR: ViolationCause = ViolationCause {
-    signature: "call/wrong-error",
-    property: Property::P1,
-    impact: ViolationImpact::WrongRefusal,
-    headline: "a call was refused with the wrong error",
-};
-
-pub(crate) const UNANSWERED: ViolationCause = ViolationCause {
-    signature: "call/unanswered",
-    property: Property::P22,
-    impact: ViolationImpact::WrongRefusal,
-    headline: "a member did not answer a call",
-};
-
-pub(crate) const LOGIN_ACCEPTED: ViolationCause = ViolationCause {
-    signature: "login/wrong-result/accepted",
-    property: Property::P5,
-    impact: ViolationImpact::UnauthorisedWrite,
-    headline: "a login was wrongly accepted",
-};
-
-pub(crate) const LOGIN_REJECTED: ViolationCause = ViolationCause {
-    signature: "login/wrong-result/rejected",
-    property: Property::P5,
-    impact: ViolationImpact::WrongRefusal,
-    headline: "a login was wrongly rejected",
-};
-
-pub(crate) const WATCH_END: ViolationCause = ViolationCause {
-    signature: "watch/wrong-end",
-    property: Property::P13,
-    impact: ViolationImpact::StaleRead,
-    headline: "a watch ended without a compaction, or outlasted one",
-};
-
-pub(crate) const WATCH_PROGRESS: ViolationCause = ViolationCause {
-    signature: "watch/wrong-progress",
-    property: Property::P11,
-    impact: ViolationImpact::StaleRead,
-    headline: "a progress notification was wrong or missing",
-};
-
-pub(crate) const WATCH_RESPONSE: ViolationCause = ViolationCause {
-    signature: "watch/wrong-response",
-    property: Property::P11,
-    impact: ViolationImpact::StaleRead,
-    headline: "a response on a watch stream had a wrong ID or revision, or was missing",
-};
-
-pub(crate) const LEASE_REPORTED_GONE: ViolationCause = ViolationCause {
-    signature: "lease/reported-gone",
-    property: Property::P21,
-    impact: ViolationImpact::StaleRead,
-    headline: "a live lease was reported as gone",
-};
-
-pub(crate) const LEASE_REPORTED_LIVE: ViolationCause = ViolationCause {
-    signature: "lease/reported-live",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "a lease that did not exist was reported as live",
-};
-
-pub(crate) const LEASE_WRONG_LIST: ViolationCause = ViolationCause {
-    signature: "lease/wrong-list",
-    property: Property::Lin,
-    impact: ViolationImpact::StaleRead,
-    headline: "LeaseLeases did not list the live leases",
-};
-
-pub(crate) const LEASE_WRONG_TTL: ViolationCause = ViolationCause {
-    signature: "lease/wrong-ttl",
-    property: Property::P17,
-    impact: ViolationImpact::StaleRead,
-    headline: "the granted or remaining TTL of a lease was wrong",
-};
-
-pub(crate) const LEASE_EXPIRED_EARLY: ViolationCause = ViolationCause {
-    signature: "lease/expired-early",
-    property: Property::P21,
-    impact: ViolationImpact::StaleRead,
-    headline: "a lease expired within its TTL",
-};
-
-pub(crate) const LEASE_OVERDUE: ViolationCause = ViolationCause {
-    signature: "lease/overdue",
-    property: Property::P17,
-    impact: ViolationImpact::StaleRead,
-    headline: "a lease outlived its TTL",
-};
-
-pub(super) const UNMET_EXPECTATION: ViolationCause = ViolationCause {
-    signature: "plan/unmet-expectation",
-    property: Property::Scenario,
-    impact: ViolationImpact::UnmetExpectation,
-    headline: "a call had another outcome than the plan expects",
-};
-
-/// Every cause.
-pub(crate) const ALL: &[ViolationCause] = &[
-    KEY_PERMISSION,
-    PREV_KV,
-    PUT_LEASE,
-    TXN_NESTED,
-    TXN_PREV_KV,
-    TXN_LEASE,
-    WATCH_PERMISSION,
-    WATCH_OPEN_ENDED,
-    WATCH_OUTLIVES_PERMISSION,
-    WATCH_EVENT_OUTSIDE,
-    WATCH_EVENTS,
-    LEASE_ANONYMOUS,
-    LEASE_REVOKE,
-    LEASE_KEEP_ALIVE,
-    LEASE_TIME_TO_LIVE,
-    LEASE_UNREADABLE_KEY,
-    LEASE_LIST,
-    LEASE_WRONG_KEYS,
-    QUEUE_PERMISSION,
-    QUEUE_WRONG_HOLDER,
-    CLUSTER_INFO_ANONYMOUS,
-    COMPACT,
-    ALARM,
-    MEMBERSHIP,
-    SNAPSHOT,
-    MAINTENANCE,
-    AUTH_PERMISSION,
-    INVALID_TOKEN_ACCEPTED,
-    VALID_TOKEN_REJECTED,
-    OLD_AUTH_REVISION,
-    WRONG_DENIAL,
-    WRONG_LOGIN,
-    MEMBERS_DISAGREE,
-    NO_ORDER,
-    STALE_READ,
-    LOST_WRITE,
-    UNCOMMITTED_WRITE,
-    UNREQUESTED_WRITE,
-    REJECTED_WRITE_APPLIED,
-    WRONG_RESPONSE,
-    MISSING_LEASE,
-    READ_WITHOUT_ACCESS,
-    WRONG_HEADER,
-    WRONG_CLUSTER_RESPONSE,
-    WRONG_ERROR,
-    UNANSWERED,
-    LOGIN_ACCEPTED,
-    LOGIN_REJECTED,
-    WATCH_END,
-    WATCH_PROGRESS,
-    WATCH_RESPONSE,
-    LEASE_REPORTED_GONE,
-    LEASE_REPORTED_LIVE,
-    LEASE_WRONG_LIST,
-    LEASE_WRONG_TTL,
-    LEASE_EXPIRED_EARLY,
-    LEASE_OVERDUE,
-    UNMET_EXPECTATION,
-];
+causes! {
+    KEY_PERMISSION = "kv/permission", P2, UnauthorisedWrite,
+        "a key-value call succeeded without the permission for its keys";
+    PREV_KV = "kv/prev-kv", P12, DataDisclosed,
+        "a put or delete with prev_kv succeeded without read permission";
+    PUT_LEASE = "put/lease", P1, UnauthorisedWrite,
+        "a put used a lease whose keys the caller may not write";
+    TXN_NESTED = "txn/nested", P1, UnauthorisedWrite,
+        "a nested transaction succeeded without the permission for its keys";
+    TXN_PREV_KV = "txn/prev-kv", P12, DataDisclosed,
+        "a transaction with prev_kv succeeded without read permission";
+    TXN_LEASE = "txn/lease", P1, UnauthorisedWrite,
+        "a put in a transaction used a lease whose keys the caller may not write";
+    WATCH_PERMISSION = "watch/permission", P13, DataDisclosed,
+        "a watch was created without read permission";
+    WATCH_OPEN_ENDED = "watch/open-ended", P14, DataDisclosed,
+        "an open-ended watch was created with read permission for only a part of its range";
+    WATCH_OUTLIVES_PERMISSION = "watch/outlives-permission", P13, DataDisclosed,
+        "a watch delivered an event after its user had lost the permission";
+    WATCH_EVENT_OUTSIDE = "watch/event-outside-range", P12, DataDisclosed,
+        "a watch delivered an event from outside its range";
+    WATCH_EVENTS = "watch/wrong-events", P11, StaleRead,
+        "a watch skipped, repeated, reordered or invented an event";
+    LEASE_ANONYMOUS = "lease/anonymous", P1, UnauthorisedWrite,
+        "a lease call succeeded without a valid token";
+    LEASE_REVOKE = "lease-revoke/keys", P1, UnauthorisedWrite,
+        "LeaseRevoke succeeded without write permission for the lease's keys";
+    LEASE_KEEP_ALIVE = "lease-keep-alive/keys", P1, UnauthorisedWrite,
+        "LeaseKeepAlive succeeded without write permission for the lease's keys";
+    LEASE_TIME_TO_LIVE = "lease-time-to-live/keys", P12, DataDisclosed,
+        "LeaseTimeToLive with keys succeeded without read permission for the lease's keys";
+    LEASE_UNREADABLE_KEY = "lease/unreadable-key", P12, DataDisclosed,
+        "a lease listed a key that the caller may not read";
+    LEASE_LIST = "leases/keys", P12, DataDisclosed,
+        "LeaseLeases succeeded without read permission for the keys of all leases";
+    LEASE_WRONG_KEYS = "lease/wrong-keys", Lin, StaleRead,
+        "a lease listed the wrong keys, or a key outlived its lease";
+    QUEUE_PERMISSION = "lock/permission", P19, UnauthorisedWrite,
+        "a lock or election call succeeded without the permission for its keys";
+    QUEUE_WRONG_HOLDER = "lock/wrong-holder", P19, StaleRead,
+        "a lock or election had two holders, or a leader that never campaigned";
+    CLUSTER_INFO_ANONYMOUS = "cluster-info/anonymous", P16, DataDisclosed,
+        "Status, MemberList or the list of alarms succeeded without a valid token";
+    COMPACT = "compact/permission", P16, UnauthorisedWrite,
+        "Compact was allowed to a caller who is not an administrator";
+    ALARM = "alarm/permission", P16, UnauthorisedWrite,
+        "a change of alarms was allowed to a caller who is not an administrator";
+    MEMBERSHIP = "membership/permission", P16, UnauthorisedWrite,
+        "a membership change was allowed to a caller who is not an administrator";
+    SNAPSHOT = "snapshot/permission", P16, DataDisclosed,
+        "Snapshot was allowed to a caller who is not an administrator";
+    MAINTENANCE = "maintenance/permission", P16, UnauthorisedWrite,
+        "Defragment, Hash or MoveLeader was allowed to a caller who is not an administrator";
+    AUTH_PERMISSION = "auth/permission", P16, UnauthorisedWrite,
+        "a call on users or roles was allowed to a caller who is not an administrator";
+    INVALID_TOKEN_ACCEPTED = "token/invalid-accepted", P6, UnauthorisedWrite,
+        "an invalid token was accepted";
+    VALID_TOKEN_REJECTED = "token/valid-rejected", P7, WrongRefusal,
+        "a valid token was rejected";
+    OLD_AUTH_REVISION = "token/old-auth-revision", P18, WrongRefusal,
+        "a call with a simple token was rejected with `revision of auth store is old`";
+    WRONG_DENIAL = "permission/wrongly-denied", P3, WrongRefusal,
+        "a call was denied although the caller had the permission";
+    WRONG_LOGIN = "login/wrong-result", P5, UnauthorisedWrite,
+        "a login was wrongly accepted or rejected";
+    MEMBERS_DISAGREE = "members/disagree", P9, MembersDisagree,
+        "members hold different states";
+    NO_ORDER = "order/none", Lin, StaleRead,
+        "no order of the calls explains the responses";
+    STALE_READ = "order/none/stale-read", Lin, StaleRead,
+        "a read returned an older state than its member may serve";
+    LOST_WRITE = "order/none/lost-write", P11, StaleRead,
+        "a member has lost a committed write";
+    UNCOMMITTED_WRITE = "order/none/uncommitted-write", P11, StaleRead,
+        "a write was acknowledged before it was committed";
+    UNREQUESTED_WRITE = "order/none/unrequested-write", P11, StaleRead,
+        "the log has a write that no call requested";
+    REJECTED_WRITE_APPLIED = "order/none/rejected-write-applied", P1, StaleRead,
+        "a member has applied a write that must be rejected";
+    WRONG_RESPONSE = "order/none/wrong-response", Lin, StaleRead,
+        "a response contradicts the committed log";
+    MISSING_LEASE = "kv/missing-lease", Lin, StaleRead,
+        "a read with keys_only lacked the leases of its keys";
+    READ_WITHOUT_ACCESS = "kv/read-without-access", P12, DataDisclosed,
+        "a read returned data from a time at which its caller had no access";
+    WRONG_HEADER = "call/wrong-header", P4, StaleRead,
+        "a response has a revision or an index that its member did not have";
+    WRONG_CLUSTER_RESPONSE = "members/wrong-response", P4, WrongStatus,
+        "a response about the members, their alarms or their status was wrong";
+    WRONG_ERROR = "call/wrong-error", P1, WrongRefusal,
+        "a call was refused with the wrong error";
+    UNANSWERED = "call/unanswered", P22, WrongRefusal,
+        "a member did not answer a call";
+    LOGIN_ACCEPTED = "login/wrong-result/accepted", P5, UnauthorisedWrite,
+        "a login was wrongly accepted";
+    LOGIN_REJECTED = "login/wrong-result/rejected", P5, WrongRefusal,
+        "a login was wrongly rejected";
+    WATCH_END = "watch/wrong-end", P13, StaleRead,
+        "a watch ended without a compaction, or outlasted one";
+    WATCH_PROGRESS = "watch/wrong-progress", P11, StaleRead,
+        "a progress notification was wrong or missing";
+    WATCH_RESPONSE = "watch/wrong-response", P11, StaleRead,
+        "a response on a watch stream had a wrong ID or revision, or was missing";
+    LEASE_REPORTED_GONE = "lease/reported-gone", P21, StaleRead,
+        "a live lease was reported as gone";
+    LEASE_REPORTED_LIVE = "lease/reported-live", Lin, StaleRead,
+        "a lease that did not exist was reported as live";
+    LEASE_WRONG_LIST = "lease/wrong-list", Lin, StaleRead,
+        "LeaseLeases did not list the live leases";
+    LEASE_WRONG_TTL = "lease/wrong-ttl", P17, StaleRead,
+        "the granted or remaining TTL of a lease was wrong";
+    LEASE_EXPIRED_EARLY = "lease/expired-early", P21, StaleRead,
+        "a lease expired within its TTL";
+    LEASE_OVERDUE = "lease/overdue", P17, StaleRead,
+        "a lease outlived its TTL";
+    UNMET_EXPECTATION = "plan/unmet-expectation", Scenario, UnmetExpectation,
+        "a call had another outcome than the plan expects";
+}
