@@ -54,8 +54,7 @@ impl ShrinkCandidateRunner for FakeCluster {
                 header: Header::new("fake", 3),
                 events: (1..).zip(ops).map(invoke).collect(),
             },
-            verdict: Verdict::violation("P1", String::new())
-                .about(Vec::from_iter(blamed.into_iter())),
+            verdict: Verdict::violation("P1", String::new()).about(Vec::from_iter(blamed)),
         };
         Ok((is_exposed && self.exposed_runs % self.period == 1 % self.period).then_some(run))
     }

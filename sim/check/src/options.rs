@@ -86,14 +86,14 @@ impl JepsenOptions {
     }
 
     pub(crate) fn check_options(&self) -> CheckOptions {
-        let mut options = CheckOptions::default();
-        options.model = self.model;
-        options.initial_value.clone_from(&self.initial_value);
-        options.staleness = self.allow_stale;
-        options.max_staleness = self.max_staleness;
-        options.clock_tolerance = self.clock_tolerance;
-        options.time_unit = self.time_unit;
-        options
+        CheckOptions {
+            model: self.model,
+            initial_value: self.initial_value.clone(),
+            staleness: self.allow_stale,
+            max_staleness: self.max_staleness,
+            clock_tolerance: self.clock_tolerance,
+            time_unit: self.time_unit,
+        }
     }
 }
 

@@ -3,8 +3,8 @@
 use gatehouse_clients::findings::Triage;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
-    AnnotationKind, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, Op, Outcome,
-    RaftMessageGroup,
+    Annotation, AnnotationKind, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, Op,
+    Outcome, RaftMessageGroup,
 };
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -269,21 +269,7 @@ impl HtmlReportDataBuilder {
             HistoryEventKind::Healed if self.has_injected_fault => {
                 self.note(at, "everything is healed".to_owned(), Vec::new());
             }
-            HistoryEventKind::Annotations { annotations } => {
-                let scheduled = annotations.iter().filter(|it| {
-                    matches!(
-                        it.kind,
-                        AnnotationKind::ScheduledDelay
-                            | AnnotationKind::Hold
-                            | AnnotationKind::MessageHold
-                    )
-                });
-                for delay in scheduled {
-                    let members = [delay.member].into_iter().chain(delay.to).collect();
-                    self.note(delay.from_us, delay.description.clone(), members);
-                }
-                self.faults.sort_by_key(|fault| fault.0);
-            }
+            HistoryEventKind::Annotations { annotations } => self.add_scheduled_delays(annotations),
             HistoryEventKind::Over {
                 failure: Some(failure),
             } => {
@@ -299,6 +285,17 @@ impl HtmlReportDataBuilder {
             }
             _ => {}
         }
+    }
+
+    fn add_scheduled_delays(&mut self, annotations: &[Annotation]) {
+        use AnnotationKind::{Hold, MessageHold, ScheduledDelay};
+        let is_scheduled =
+            |it: &&Annotation| matches!(it.kind, ScheduledDelay | Hold | MessageHold);
+        for delay in annotations.iter().filter(is_scheduled) {
+            let members = [delay.member].into_iter().chain(delay.to).collect();
+            self.note(delay.from_us, delay.description.clone(), members);
+        }
+        self.faults.sort_by_key(|fault| fault.0);
     }
 
     fn add_return(&mut self, at: u64, call: u64, outcome: &Outcome) {

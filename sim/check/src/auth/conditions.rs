@@ -67,7 +67,7 @@ impl<'h> Conditions<'h> {
         let mut new = Conditions {
             model,
             history,
-            variables: Variables::new(),
+            variables: Variables::default(),
             writes: Vec::new(),
             bounds: ValueBounds::default(),
             holders: BTreeMap::new(),

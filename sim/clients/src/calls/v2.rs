@@ -49,6 +49,7 @@ impl CallContext<'_> {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     fn v2_http_request(&self, v2_request: &V2Ask) -> V2HttpRequest {
         let user = |name: &Text| format!("auth/users/{name}");
         let role = |name: &Text| format!("auth/roles/{name}");

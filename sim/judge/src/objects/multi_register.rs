@@ -42,7 +42,7 @@ pub struct RegisterAccess {
 
 impl MultiRegister {
     pub fn check(&self, history: &History<Self>) -> Verdict {
-        let mut variables = Variables::new();
+        let mut variables = Variables::default();
         let calls = history.calls.iter();
         let constraints = Vec::from_iter(calls.map(|call| self.constraint(call, &mut variables)));
         let has_response = history.calls.iter().any(|call| call.answer().is_some());

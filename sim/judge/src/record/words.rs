@@ -109,7 +109,6 @@ pub fn describe_op(op: &Op) -> String {
     format!("{} [{}]", describe_without_options(op), given.join(" "))
 }
 
-#[expect(clippy::too_many_lines, reason = "lists every operation")]
 fn describe_without_options(op: &Op) -> String {
     let kind = op_name(op);
     match op {

@@ -192,18 +192,6 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     let (mut started, mut keys, mut has_leader) = (BTreeSet::new(), BTreeMap::new(), false);
     for (number, event) in history.events.iter().enumerate() {
         let fault = FaultEvent::of(&event.what);
-        let members = match (fault, &event.what) {
-            (Some(FaultEvent::ForceNewCluster { .. }), _) => Vec::new(),
-            (Some(fault), _) => fault.members(),
-            (_, HistoryEventKind::Installed(snapshot)) => vec![snapshot.member],
-            (
-                _,
-                HistoryEventKind::Started { member, .. }
-                | HistoryEventKind::KeysLoaded { member, .. }
-                | HistoryEventKind::Role { member, .. },
-            ) => vec![*member],
-            _ => continue,
-        };
         let (label, text, importance) = match &event.what {
             HistoryEventKind::Started { member, index } => {
                 match describe_start(*member, *index, started.insert(*member), has_leader) {
@@ -247,13 +235,7 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
                 (role, text, Importance::Disturbance)
             }
             // The member's own event follows.
-            _ if matches!(
-                fault,
-                Some(FaultEvent::Restart { .. } | FaultEvent::RestartWithoutData { .. })
-            ) && !started.is_empty() =>
-            {
-                continue;
-            }
+            _ if fault.is_some_and(is_restart) && !started.is_empty() => continue,
             HistoryEventKind::Fault { what } => {
                 let (label, importance) = classify_fault(what.borrowed());
                 (label, what.to_string(), importance)
@@ -264,10 +246,7 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             at_us: event.at_us,
             event: number,
             kind: "fault",
-            from: members
-                .into_iter()
-                .min_by_key(|it| !preferred.contains(it))
-                .map(Participant::Member),
+            from: participant(&event.what, preferred),
             to: None,
             label: label.to_owned(),
             text: if label == "fault" && !preferred.is_empty() {
@@ -278,14 +257,39 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             is_blamed: false,
             call: None,
             importance,
-            is_clock_fault: matches!(
-                fault,
-                Some(FaultEvent::ClockDrift { .. } | FaultEvent::ClockOffset { .. })
-            ),
+            is_clock_fault: fault.is_some_and(is_clock_fault),
         });
     }
     steps.sort_by_key(|step| step.at_us);
     steps
+}
+
+/// Returns a member that `event` affects, if possible one of `preferred`.
+fn participant(event: &HistoryEventKind, preferred: &[u64]) -> Option<Participant> {
+    let members = match event {
+        HistoryEventKind::Fault { what } if what.borrowed().survivor().is_none() => what.members(),
+        HistoryEventKind::Installed(snapshot) => vec![snapshot.member],
+        HistoryEventKind::Started { member, .. }
+        | HistoryEventKind::KeysLoaded { member, .. }
+        | HistoryEventKind::Role { member, .. } => vec![*member],
+        _ => Vec::new(),
+    };
+    let member = members.into_iter().min_by_key(|it| !preferred.contains(it));
+    member.map(Participant::Member)
+}
+
+fn is_restart(fault: FaultEvent<&str>) -> bool {
+    matches!(
+        fault,
+        FaultEvent::Restart { .. } | FaultEvent::RestartWithoutData { .. }
+    )
+}
+
+fn is_clock_fault(fault: FaultEvent<&str>) -> bool {
+    matches!(
+        fault,
+        FaultEvent::ClockDrift { .. } | FaultEvent::ClockOffset { .. }
+    )
 }
 
 fn classify_fault(fault: FaultEvent<&str>) -> (&'static str, Importance) {

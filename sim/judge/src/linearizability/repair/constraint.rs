@@ -40,14 +40,16 @@ pub struct Variables<N> {
     pub names: Vec<N>,
 }
 
-impl<N: Ord + Copy> Variables<N> {
-    pub fn new() -> Self {
+impl<N: Ord + Copy> Default for Variables<N> {
+    fn default() -> Self {
         Variables {
             numbers: BTreeMap::new(),
             names: Vec::new(),
         }
     }
+}
 
+impl<N: Ord + Copy> Variables<N> {
     pub fn number(&mut self, name: N) -> usize {
         *self.numbers.entry(name).or_insert_with(|| {
             self.names.push(name);

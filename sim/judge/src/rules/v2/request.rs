@@ -80,6 +80,7 @@ pub(super) enum V2Request {
 
 impl V2Request {
     /// Converts a recorded request. `returned_values` holds the values that the responses of the history contain.
+    #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     pub(super) fn new(ask: &V2Ask, returned_values: &BTreeSet<&Text>) -> V2Request {
         let both = |pattern: Text| V2Patterns {
             read: vec![pattern.clone()],

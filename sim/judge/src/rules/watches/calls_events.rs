@@ -102,7 +102,7 @@ impl<'e, 'h> Watch<'e, 'h> {
         let Some((request, last)) = request.zip(self.events.last()) else {
             return;
         };
-        let first = events::first_revision(&request, self.created_at);
+        let first = events::first_revision(request, self.created_at);
         for write in self.indexed.writes.iter() {
             if let (KeyOrLeaseMutation::Put { key, .. }, Some(revision)) =
                 (&write.effect, write.revision)

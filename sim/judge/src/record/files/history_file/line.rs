@@ -166,6 +166,7 @@ impl EventLine {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of event")]
     fn take_what(&mut self) -> Result<HistoryEventKind, String> {
         use HistoryEventKind as E;
         // Builds a struct or a variant from the required fields, followed by those that have a default.
