@@ -6,7 +6,7 @@ use gatehouse::state::{
     Caller, CallerIdentity, Credential, KeyAndRangeEnd, Permission, PermissionKind,
     PersistedStateRecords, Range, State, StateMeta, UserRecord,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -47,7 +47,7 @@ impl PermissionFixture {
             range: range(at),
         };
         let user = UserRecord {
-            roles: BTreeSet::from(["tenants".into()]),
+            roles: ["tenants"].into_iter().collect(),
             ..UserRecord::default()
         };
         let image = PersistedStateRecords {

@@ -238,8 +238,8 @@ pub struct Config {
     pub max_request_bytes: usize,
     /// Number of applied entries after which the log is truncated, at least 1. The value may differ between members.
     pub snapshot_count: u64,
-    /// Storage quota in bytes. It counts the keys and values of all versions that have not been compacted. Once the
-    /// quota is reached, the cluster rejects writes that add data.
+    /// Storage quota in bytes. It counts the keys and values of all versions that have not been compacted, leases and v2
+    /// keys. Once the quota is reached, the cluster rejects writes that add data.
     pub quota_bytes: u64,
     /// Target size in bytes of the parts in which a snapshot is sent. A part is larger if a single database row exceeds
     /// this size. Simulations use small parts.

@@ -4,6 +4,7 @@
 //! Usage: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]… [--clients=N]…`. By default,
 //! all types of calls are measured with 1, 16 and 128 clients, on clusters of one and of three members. If the
 //! environment variable `GATEHOUSE_EARLIER` names an earlier build of Gatehouse, that build is measured instead of etcd.
+//! The argument `auth-changes` runs the comparison of `auth_changes.rs` instead.
 //!
 //! The same clients alternate between the two servers and an empty gRPC server (`floor.rs`), so that changes in the
 //! machine's speed affect all of them. Compare the ratios, not the absolute numbers.
@@ -21,6 +22,8 @@
     )
 )]
 
+#[cfg(not(simulated))]
+mod auth_changes;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/support/client.rs"]
 #[expect(
@@ -65,6 +68,24 @@ fn main() {
         return;
     }
     let args: Vec<String> = std::env::args().skip(1).collect();
+    let start_etcd = |members| {
+        let etcd = EtcdCluster::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
+        let measured = MeasuredCluster {
+            addresses: etcd.addresses(),
+            processes: etcd.pids(),
+        };
+        (etcd, measured)
+    };
+    if args.iter().any(|arg| arg == "auth-changes") {
+        let start = || {
+            let cluster = GatehouseCluster::start(1, FLAGS);
+            let measured = MeasuredCluster::of(&cluster);
+            (cluster, measured)
+        };
+        let ours = auth_changes::SIZES.map(|size| auth_changes::measure(size, start));
+        let etcd = auth_changes::SIZES.map(|size| auth_changes::measure(size, || start_etcd(1)));
+        return auth_changes::print(&ours, &etcd);
+    }
     let sizes: Vec<usize> = args.iter().filter_map(|arg| arg.parse().ok()).collect();
     let count = |arg: &String| arg.strip_prefix("--clients=")?.parse().ok();
     let mut clients: Vec<usize> = args.iter().filter_map(count).collect();
@@ -90,11 +111,7 @@ fn main() {
             let both = [MeasuredCluster::of(&ours), MeasuredCluster::of(&theirs)];
             print_comparison(&calls, &clients, &both, "the earlier build");
         } else {
-            let etcd = EtcdCluster::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
-            let theirs = MeasuredCluster {
-                addresses: etcd.addresses(),
-                processes: etcd.pids(),
-            };
+            let (_etcd, theirs) = start_etcd(members);
             print_comparison(
                 &calls,
                 &clients,

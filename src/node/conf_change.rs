@@ -3,7 +3,7 @@
 //! when it applies the entry, and only accepted changes are passed to raft.
 
 use crate::pb::gatehousepb as pb;
-use crate::state::{Command, MemberOp, Op};
+use crate::state::{Command, Growth, MemberOp, Op};
 use crate::wire::entry::{self, EntryDecodeError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
@@ -22,6 +22,9 @@ pub enum ProposalRejection {
     /// The proposal needs a recent Gatehouse version, but some members still run an older one.
     #[error("not capable until every member runs the newest version")]
     OlderMembers,
+    /// The write would reach the leader's quota. Only sent from cluster version 0.6 on.
+    #[error("database space exceeded")]
+    NoSpace,
 }
 
 /// Outcome of the leader's attempt to append a proposal to its own log: accepted, dropped or rejected.
@@ -51,6 +54,9 @@ impl From<ProposalAppendOutcome> for pb::ForwardedEntry {
             ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers) => {
                 pb::MemberHindrance::OlderMembers
             }
+            ProposalAppendOutcome::Rejected(ProposalRejection::NoSpace) => {
+                pb::MemberHindrance::NoSpace
+            }
         };
         pb::ForwardedEntry {
             accepted: appended == ProposalAppendOutcome::Accepted,
@@ -73,6 +79,9 @@ impl From<pb::ForwardedEntry> for ProposalAppendOutcome {
             pb::MemberHindrance::OlderMembers => {
                 ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers)
             }
+            pb::MemberHindrance::NoSpace => {
+                ProposalAppendOutcome::Rejected(ProposalRejection::NoSpace)
+            }
         }
     }
 }
@@ -86,9 +95,34 @@ pub(super) struct PendingRemovals {
     pub(super) members: Option<Vec<u64>>,
 }
 
-/// Whether the leader checks `command` before it appends it.
-pub(super) fn needs_leader_check(command: &Command) -> bool {
-    conf_change(&command.op).is_some() || command.quota_checked_at().is_some()
+/// The space that the leader's unapplied entries of `term` may take.
+#[derive(Default)]
+pub(super) struct PendingGrowth {
+    pub(super) term: u64,
+    /// The index of each entry, and an upper bound on its size.
+    pub(super) entries: std::collections::VecDeque<(u64, u64)>,
+    pub(super) bytes: u64,
+}
+
+/// What the leader checks before it appends a command.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum LeaderCheck {
+    None,
+    /// The preconditions of a membership change, or of an alarm for the quota.
+    Command,
+    Quota(Growth),
+}
+
+impl LeaderCheck {
+    pub(super) fn of(command: &Command) -> LeaderCheck {
+        if conf_change(&command.op).is_some() || command.quota_checked_at().is_some() {
+            return LeaderCheck::Command;
+        }
+        command
+            .op
+            .growth()
+            .map_or(LeaderCheck::None, LeaderCheck::Quota)
+    }
 }
 
 /// Returns the raft configuration change for `op`, or `None` if `op` does not change the voters or learners.

@@ -1,6 +1,6 @@
 //! Input events of the event loop.
 
-use super::conf_change::{ProposalAppendOutcome, ProposalRejection};
+use super::conf_change::{LeaderCheck, ProposalAppendOutcome, ProposalRejection};
 use super::proposal::Proposal;
 use crate::pb::gatehousepb as pb;
 use crate::state::{State, Version};
@@ -93,7 +93,7 @@ pub(super) struct ForwardedProposal {
     pub(super) term: u64,
     /// The proposed command in encoded form. The receiver has already checked that the bytes can be decoded.
     pub(super) entry: Bytes,
-    pub(super) needs_leader_check: bool,
+    pub(super) leader_check: LeaderCheck,
     /// Minimum version that the cluster must have before the proposed entry may be appended.
     pub(super) required_version: Version,
     /// Channel on which the event loop reports whether it has appended the proposal to the leader's log.

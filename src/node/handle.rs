@@ -1,6 +1,6 @@
 //! The handle through which the rest of the server uses a running member.
 
-use super::conf_change::{ProposalRejection, needs_leader_check};
+use super::conf_change::{LeaderCheck, ProposalRejection};
 use super::event::EventLoopInput;
 use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
@@ -421,12 +421,12 @@ impl Node {
     /// # Errors
     /// The documentation of each [`NodeError`] variant says whether the command may still be applied after that error.
     /// This method never returns [`NodeError::WaitTimeout`].
-    pub fn propose(
+    pub async fn propose(
         &self,
         command: Command,
         deadline: Instant,
-    ) -> impl Future<Output = Result<ProposalOutcome, NodeError>> {
-        self.propose_holding(None, command, deadline)
+    ) -> Result<ProposalOutcome, NodeError> {
+        self.propose_holding(None, &command, deadline).await
     }
 
     /// Like [`Node::propose`]. Once the proposal is sent, `permits` are held until it is applied or `deadline` passes,
@@ -434,11 +434,11 @@ impl Node {
     pub(crate) async fn propose_holding(
         &self,
         permits: Option<WritePermits>,
-        command: Command,
+        command: &Command,
         deadline: Instant,
     ) -> Result<ProposalOutcome, NodeError> {
         let _permit = permit(&self.inner.proposals, deadline).await?;
-        let entry = entry::encode(&command);
+        let entry = entry::encode(command);
         let bytes_max = match command.op {
             // The transport has already limited the size of a v2 request.
             Op::V2(_) => REQUEST_BYTES_MAX,
@@ -447,14 +447,14 @@ impl Node {
         if entry.len() > bytes_max {
             return Err(NodeError::TooLarge);
         }
-        let required_version = self.await_version(&command, &entry, deadline).await?;
+        let required_version = self.await_version(command, &entry, deadline).await?;
         self.wait_for_queue(deadline).await?;
         let stage = Arc::new(ProposalSendState::default());
         let (answer, outcome) = oneshot::channel();
         self.submit(EventLoopInput::Propose(Proposal {
             request_id: command.request_id,
             entry,
-            needs_leader_check: needs_leader_check(&command),
+            leader_check: LeaderCheck::of(command),
             required_version,
             deadline,
             stage: Arc::clone(&stage),

@@ -38,6 +38,6 @@ pub struct NodeStatus {
     pub db_size: u64,
     /// Estimated part of `db_size` that is in use, in bytes.
     pub db_size_in_use: u64,
-    /// Size in bytes of the keys and values, including the old versions of keys. The quota limits this size.
+    /// Size in bytes of the keys and values with their old versions, the leases and the v2 keys. The quota limits this size.
     pub kv_bytes: u64,
 }

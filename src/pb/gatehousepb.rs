@@ -895,6 +895,7 @@ pub enum MemberHindrance {
     Unhealthy = 1,
     LearnerLags = 2,
     OlderMembers = 3,
+    NoSpace = 4,
 }
 impl MemberHindrance {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -907,6 +908,7 @@ impl MemberHindrance {
             Self::Unhealthy => "MEMBER_HINDRANCE_UNHEALTHY",
             Self::LearnerLags => "MEMBER_HINDRANCE_LEARNER_LAGS",
             Self::OlderMembers => "MEMBER_HINDRANCE_OLDER_MEMBERS",
+            Self::NoSpace => "MEMBER_HINDRANCE_NO_SPACE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -916,6 +918,7 @@ impl MemberHindrance {
             "MEMBER_HINDRANCE_UNHEALTHY" => Some(Self::Unhealthy),
             "MEMBER_HINDRANCE_LEARNER_LAGS" => Some(Self::LearnerLags),
             "MEMBER_HINDRANCE_OLDER_MEMBERS" => Some(Self::OlderMembers),
+            "MEMBER_HINDRANCE_NO_SPACE" => Some(Self::NoSpace),
             _ => None,
         }
     }

@@ -22,15 +22,6 @@ impl KeyUpperBound {
             KeyUpperBound::Open => true,
         }
     }
-
-    /// Whether this upper bound is at or above the key `start`. Use it to test whether an interval with this upper
-    /// bound overlaps or touches a later interval that begins at `start`.
-    pub(super) fn reaches(&self, start: &Bytes) -> bool {
-        match self {
-            KeyUpperBound::Before(end) => start <= end,
-            KeyUpperBound::Open => true,
-        }
-    }
 }
 
 /// The keys from `start` (inclusive) to `end` (exclusive). The range is empty if the end is not above the start.

@@ -36,6 +36,10 @@ impl LeaseTable {
             .collect()
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.records.len()
+    }
+
     pub(super) fn get(&self, id: i64) -> Option<LeaseRecord> {
         self.records.get(&id).copied()
     }

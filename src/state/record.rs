@@ -45,7 +45,7 @@ pub struct UserRecord {
     /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
     /// The user's roles, sorted by name.
-    pub roles: BTreeSet<RoleName>,
+    pub roles: imbl::OrdSet<RoleName>,
     /// The auth revision that resulted from creating the user.
     pub created_revision: u64,
     /// The auth revision that resulted from the user's last password change.

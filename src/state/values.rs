@@ -13,6 +13,14 @@ pub trait KvValueSource {
     /// # Errors
     /// Returns an error if the store fails or lacks the record. The member must then stop.
     fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError>;
+
+    /// Announces that a read keeps `bytes` of keys.
+    ///
+    /// # Errors
+    /// Fails only in a source that limits the size of a read.
+    fn count(&self, _bytes: usize) -> Result<(), KvValueReadError> {
+        Ok(())
+    }
 }
 
 /// Error returned when a value that should be in the store cannot be read.

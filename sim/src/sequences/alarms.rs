@@ -8,6 +8,7 @@ use super::health::Condition;
 use super::learners;
 use super::random::random_text;
 use crate::support::session::{Session, put};
+use futures_util::future::join_all;
 use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
@@ -39,6 +40,9 @@ struct AlarmSequence {
     /// Whether that user has [`MAINTAIN_ROLE`].
     guest_maintains: bool,
     quota: u64,
+    /// Space that one lease takes, which is none before cluster version 0.6.
+    lease_bytes: u64,
+    leases: u64,
     alarms: BTreeSet<(u64, pb::AlarmType)>,
     /// Some fields of records that the audit log must have, in order.
     audited: Vec<Value>,
@@ -69,6 +73,8 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         is_root: false,
         guest_maintains,
         quota: member.config.quota_bytes,
+        lease_bytes: if is_old_cluster { 0 } else { 128 },
+        leases: 0,
         alarms: BTreeSet::new(),
         audited: Vec::new(),
     };
@@ -95,6 +101,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         let listed = it.root.alarm(pb::AlarmRequest::default()).await?;
         let listed = listed.iter().map(|it| (it.member_id, it.alarm()));
         expect("the list of alarms", &listed.collect(), &it.alarms)?;
+    }
+    if !is_old_cluster && it.alarms.is_empty() {
+        it.fill_at_once(cluster).await?;
     }
     learners::run(cluster, &it.root, rng).await?;
     cluster.step("stop, and read the audit log");
@@ -158,6 +167,36 @@ impl AlarmSequence {
         expect_errors(result, &errors).map(drop)
     }
 
+    /// Sends concurrent puts of which each fits alone, and disarms the alarm that they must raise.
+    async fn fill_at_once(&mut self, cluster: &mut SequenceCluster) -> Checked {
+        let room = self.quota.saturating_sub(self.used_bytes().await?);
+        cluster.step(format_args!(
+            "put half of the {room} free bytes eight times at once"
+        ));
+        let value = String::from_iter((0..room / 2).map(|_| 'v'));
+        let puts = join_all((0..8).map(|_| self.root.write("a", &value))).await;
+        let mut refusals = 0;
+        for result in puts.into_iter().filter(Result::is_err) {
+            refusals += expect_errors(result, &[NO_SPACE]).map(|_| 1)?;
+        }
+        let used = self.used_bytes().await?;
+        if refusals < 6 {
+            return Err(format!(
+                "{refusals} puts were refused, and {used} bytes are in use"
+            ));
+        }
+        let disarm = pb::AlarmRequest {
+            action: AlarmAction::Deactivate.into(),
+            member_id: 1,
+            alarm: Nospace.into(),
+        };
+        expect(
+            "the disarmed alarms",
+            self.root.alarm(disarm).await?.len(),
+            1,
+        )
+    }
+
     /// `docs/auth.md`: a call without an identity "adds no log entry".
     async fn write_without_user(
         &mut self,
@@ -192,6 +231,7 @@ impl AlarmSequence {
         let grant = pb::LeaseGrantRequest { ttl, id: 0 };
         let result = call!(self.caller, lease_client::LeaseClient, lease_grant, grant).await;
         let granted = expect_errors(result, &errors)?;
+        self.leases += u64::from(granted.is_some());
         granted.map_or(Ok(()), |it| {
             expect(
                 "the TTL, and whether there is an id",
@@ -263,9 +303,13 @@ impl AlarmSequence {
             physical: !is_full,
         };
         call!(self.caller, kv_client::KvClient, compact, compact).await?;
-        match self.used_bytes().await? {
-            0..100 => Ok(()),
-            used => Err(format!("{used} bytes are still in use")),
+        let used = self.used_bytes().await?;
+        match used.checked_sub(self.leases * self.lease_bytes) {
+            Some(0..100) => Ok(()),
+            _ => Err(format!(
+                "{used} bytes are in use for {} leases",
+                self.leases
+            )),
         }
     }
 

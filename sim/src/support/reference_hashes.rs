@@ -57,7 +57,7 @@ encodings! {
     KeyValue: KeyValue { key, value, create_revision, mod_revision, version, lease } =>
         encoded![key, value, create_revision, mod_revision, version, lease];
     UserRecord: UserRecord { password, no_password, roles, created_revision, password_revision } =>
-        encoded![password.0, no_password, roles, created_revision, password_revision];
+        encoded![password.0, no_password, BTreeSet::from_iter(roles.clone()), created_revision, password_revision];
     Permission: Permission { kind, range: KeyAndRangeEnd { key, range_end } } => encoded![kind, key, range_end];
     PermissionKind: kind => match kind {
         PermissionKind::Read => 0_i64,

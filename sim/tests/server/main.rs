@@ -11,6 +11,7 @@ extern crate simulated_tokio as tokio;
 mod health;
 mod http;
 mod leases;
+mod limits;
 mod logins;
 mod observer;
 mod password_changes;

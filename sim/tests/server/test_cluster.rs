@@ -49,11 +49,28 @@ where
     F: FnOnce(TestCluster) -> Fut + Send + 'static,
     Fut: Future<Output = T> + Send + 'static,
 {
+    let configure = move |config: &mut Config| config.token_ttl = token_ttl;
+    simulate_configured(seed, configure, move |cluster| {
+        plant(bug);
+        test(cluster)
+    })
+}
+
+/// Runs `test` against a simulated cluster of three members, whose configuration `configure` changes.
+pub(super) fn simulate_configured<T, F, Fut>(
+    seed: u64,
+    configure: impl Fn(&mut Config) + Send + 'static,
+    test: F,
+) -> T
+where
+    T: Send + 'static,
+    F: FnOnce(TestCluster) -> Fut + Send + 'static,
+    Fut: Future<Output = T> + Send + 'static,
+{
     let mut config = madsim::Config::default();
     config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(5);
     super::simulate::simulate(seed, config, Some(("client", "10.0.0.100")), move || {
-        plant(bug);
-        test(TestCluster::start(seed, token_ttl))
+        test(TestCluster::start(seed, configure))
     })
 }
 
@@ -116,7 +133,7 @@ pub(super) fn config(at: usize, members: &[Member], token_ttl: Duration) -> Conf
 }
 
 impl TestCluster {
-    fn start(seed: u64, token_ttl: Duration) -> TestCluster {
+    fn start(seed: u64, configure: impl Fn(&mut Config)) -> TestCluster {
         let observed = Arc::new(RequestIdRecorder::default());
         let member = |at: usize| {
             Member::new(
@@ -127,7 +144,8 @@ impl TestCluster {
         };
         let members: Vec<Member> = (0..3).map(member).collect();
         let machine = |at: usize| {
-            let config = config(at, &members, token_ttl);
+            let mut config = config(at, &members, TOKEN_TTL);
+            configure(&mut config);
             let (disk, observed) = (SimDisk::new(seed * 10 + at as u64), Arc::clone(&observed));
             Handle::current()
                 .create_node()

@@ -142,6 +142,15 @@ fn finish<R>(api: &Api, call: &CallContext, answer: Result<R, ApiError>) -> Resu
         })
 }
 
+/// Attaches the memory that `call` has reserved, which [`ReservingService`] keeps until `message` is sent.
+fn respond<R>(call: &CallContext, message: R) -> Response<R> {
+    let mut response = Response::new(message);
+    if let Some(memory) = call.response_memory() {
+        response.extensions_mut().insert(memory);
+    }
+    response
+}
+
 fn failure_to_status(failure: CallFailure) -> Status {
     status::status(&failure.error, &failure.request_id)
 }
@@ -192,7 +201,7 @@ macro_rules! unary_service {
                     Ok(()) => self.0.$call(&call, request.into_inner()).await,
                     Err(error) => Err(error),
                 };
-                record_end(handling, finish(&self.0, &call, answer).map(Response::new))
+                record_end(handling, finish(&self.0, &call, answer).map(|message| respond(&call, message)))
             })*
 
             $($($other)*)?

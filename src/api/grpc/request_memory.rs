@@ -1,4 +1,4 @@
-//! Reserves the memory for a request while it arrives.
+//! Reserves the memory for a request while it arrives, and keeps that of its response until it is sent.
 //!
 //! A request without room is rejected. It cannot wait: its data would fill the flow-control window of its connection,
 //! and block the requests that do have room.
@@ -6,13 +6,15 @@
 use super::status;
 use super::token::{token_header, token_text};
 use crate::api::service::Api;
+use crate::api::service::call::ResponseMemory;
 use crate::api::service::limits::SMALL_REQUEST_BYTES_MAX;
 use crate::api::service::owner::Owner;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::{CommonName, ConnectionId, ExtraCall, Share};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use http::{Extensions, HeaderMap, HeaderValue, Request};
+use futures_util::future::{BoxFuture, TryFutureExt as _};
+use http::{Extensions, HeaderMap, HeaderValue, Request, Response};
+use http_body_util::BodyExt as _;
 use hyper::body::Frame;
 use std::any::Any;
 use std::pin::Pin;
@@ -155,7 +157,7 @@ pub(super) fn decoded_overhead(message: &dyn Any) -> usize {
             .sum::<usize>()
 }
 
-/// A gRPC service whose requests reserve memory.
+/// A gRPC service whose requests and responses reserve memory.
 #[derive(Clone)]
 pub(super) struct ReservingService<S> {
     pub(super) service: S,
@@ -168,23 +170,25 @@ impl<S: NamedService> NamedService for ReservingService<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S: Service<Request<ReservingBody>>> Service<Request<Body>> for ReservingService<S> {
+impl<S: Service<Request<ReservingBody>, Response = Response<Body>, Future: Send + 'static>>
+    Service<Request<Body>> for ReservingService<S>
+{
     type Response = S::Response;
     type Error = S::Error;
-    type Future = S::Future;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.service.poll_ready(context)
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> S::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let api = Arc::clone(&self.api);
         let mut memory = RequestMemory::new(api, request.headers(), request.extensions());
         let rejection = memory.reserve_exact(0).err();
         let memory = CallMemory(Arc::new(Mutex::new((memory, 0))));
         request.extensions_mut().insert(memory.clone());
         let has_one_message = !STREAMING_PATHS.contains(&request.uri().path());
-        self.service.call(request.map(|body| ReservingBody {
+        let response = self.service.call(request.map(|body| ReservingBody {
             body,
             memory,
             rejection,
@@ -194,8 +198,30 @@ impl<S: Service<Request<ReservingBody>>> Service<Request<Body>> for ReservingSer
             last_frame: None,
             has_ended: false,
             idle: None,
-        }))
+        }));
+        Box::pin(response.map_ok(keep_memory_until_sent))
     }
+}
+
+/// Ties the reservation of a large response to its data. The connection holds the data after the body has ended.
+fn keep_memory_until_sent(mut response: Response<Body>) -> Response<Body> {
+    struct ReservedData {
+        data: Bytes,
+        _memory: ResponseMemory,
+    }
+    impl AsRef<[u8]> for ReservedData {
+        fn as_ref(&self) -> &[u8] {
+            &self.data
+        }
+    }
+    let Some(memory) = response.extensions_mut().remove::<ResponseMemory>() else {
+        return response;
+    };
+    let reserved = move |frame: Frame<Bytes>| {
+        let _memory = memory.clone();
+        frame.map_data(|data| Bytes::from_owner(ReservedData { data, _memory }))
+    };
+    response.map(|body| Body::new(body.map_frame(reserved)))
 }
 
 /// A request body that reserves the length of each gRPC message as soon as its prefix arrives.

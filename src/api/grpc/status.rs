@@ -92,6 +92,10 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unavailable,
             "etcdserver: authentication was enabled; log in and open the watch again",
         )),
+        ApiError::ResponseTooLarge => Some((
+            Code::ResourceExhausted,
+            "etcdserver: the response would exceed the limit of 2 GiB; read fewer keys",
+        )),
         ApiError::Learner => Some((
             Code::FailedPrecondition,
             "etcdserver: rpc not supported for learner",
@@ -182,6 +186,7 @@ fn map_node_error(error: &NodeError) -> GrpcCodeAndText {
         NodeError::Hindered(ProposalRejection::OlderMembers) => {
             (Code::Unavailable, "etcdserver: not capable")
         }
+        NodeError::Hindered(ProposalRejection::NoSpace) => map_alarm_error(&ApplyError::NoSpace),
         NodeError::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
         NodeError::NotLeader => (Code::FailedPrecondition, "etcdserver: not leader"),
         NodeError::NotDefragmented => (

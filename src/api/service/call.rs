@@ -5,7 +5,7 @@ use super::error::ApiError;
 use super::owner::Owner;
 use super::token_validity::TokenValidity;
 use crate::audit::{AuditLog, CallAuditRecorder, ClientAddressAndProtocol};
-use crate::platform::{CommonName, ConnectionId};
+use crate::platform::{CommonName, ConnectionId, Share};
 use crate::state::UserName;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -81,9 +81,27 @@ pub(in crate::api) struct CallContext {
     connection: ConnectionId,
     pub(super) request_bytes: usize,
     _memory: Option<Arc<dyn Send + Sync>>,
+    response_memory: OnceLock<ResponseMemory>,
+}
+
+/// Keeps the memory of a large response reserved.
+#[derive(Clone)]
+pub(in crate::api) struct ResponseMemory {
+    _share: Arc<Share<Owner>>,
 }
 
 impl CallContext {
+    pub(super) fn keep_response_memory(&self, share: Share<Owner>) {
+        // Only a lock call reads more than once, and its response is small.
+        let _ = self.response_memory.set(ResponseMemory {
+            _share: Arc::new(share),
+        });
+    }
+
+    pub(in crate::api) fn response_memory(&self) -> Option<ResponseMemory> {
+        self.response_memory.get().cloned()
+    }
+
     /// Returns the name of the RPC, such as `Range`.
     pub(super) fn rpc(&self) -> &'static str {
         self.rpc
@@ -191,6 +209,7 @@ impl CallContext {
             connection: metadata.connection,
             request_bytes: metadata.request_bytes,
             _memory: metadata.memory,
+            response_memory: OnceLock::new(),
             user: OnceLock::new(),
             token_validity: OnceLock::new(),
             audit: audit.begin_call(rpc, metadata.origin),

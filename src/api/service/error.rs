@@ -95,6 +95,9 @@ pub(crate) enum ApiError {
     /// Hashing or verifying a password failed.
     #[error(transparent)]
     Password(#[from] PasswordHashingError),
+    /// The keys and values of the response would exceed the limit for one response.
+    #[error("the response is too large")]
+    ResponseTooLarge,
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,

@@ -10,8 +10,10 @@ use crate::audit::AuditedRequestResources;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::platform::{blocking, charge_reads, wait_for_reads};
-use crate::state::{ApplyResponse as Applied, Caller, Op, Range, RangeResult, Txn};
+use crate::platform::{charge_reads, wait_for_reads};
+use crate::state::{
+    ApplyResponse as Applied, Caller, KvValueSource, Op, Range, RangeResult, ReturnedReads, Txn,
+};
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
@@ -49,17 +51,6 @@ impl Api {
         Ok(response::range_response(self.view_header(&view), found))
     }
 
-    /// Runs `read`. A large read must not occupy a worker of the runtime, because the workers also serve the peers.
-    async fn run_read<T>(&self, call: &CallContext, is_large: bool, read: impl FnOnce() -> T) -> T {
-        if !is_large {
-            return read();
-        }
-        // The semaphores are never closed.
-        let own = self.limits.large_reads_by_owner.of(call.owner());
-        let _permits = (own.acquire().await, self.limits.large_reads.acquire().await);
-        blocking(read)
-    }
-
     /// Reads a range of keys, and records that in the metrics.
     pub(super) async fn read_range(
         &self,
@@ -72,11 +63,9 @@ impl Api {
         let large = tuning::large_deletion_keys();
         let is_large = view.state.keys_visited_by_range(range, large) >= large
             && view.state.permit_range(caller, range).is_ok();
-        let found = self
-            .run_read(call, is_large, || {
-                view.state.range(caller, range, &view.values)
-            })
-            .await;
+        let reads = || ReturnedReads::of_range(range);
+        let read = |values: &dyn KvValueSource| view.state.range(caller, range, values);
+        let found = self.run_read((call, view), is_large, reads, read).await;
         let took = self.clock.mono().saturating_sub(began);
         if let Ok(found) = &found {
             assert!(
@@ -88,7 +77,7 @@ impl Api {
         } else {
             metrics.failed_ranges.observe(took);
         }
-        Ok(found?)
+        found
     }
 
     pub(in crate::api) async fn put(
@@ -144,11 +133,9 @@ impl Api {
             let large = tuning::large_deletion_keys();
             let is_large = view.state.keys_visited_by_txn(&txn, large) >= large
                 && view.state.permit_txn(&caller, &txn).is_ok();
-            let done = self
-                .run_read(call, is_large, || {
-                    view.state.read_txn(&caller, &txn, &view.values)
-                })
-                .await?;
+            let reads = || ReturnedReads::of_branches([&txn.success, &txn.failure]);
+            let read = |values: &dyn KvValueSource| view.state.read_txn(&caller, &txn, values);
+            let done = self.run_read((call, &view), is_large, reads, read).await?;
             self.node.metrics().entries.transaction(&done);
             return Ok(response::txn_response(self.view_header(&view), done));
         }

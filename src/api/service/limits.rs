@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-/// Size up to which a request reserves no memory. The number of calls on a connection bounds such requests.
+/// Size up to which a request or response reserves no memory. The number of calls on a connection bounds such requests.
 pub(in crate::api) const SMALL_REQUEST_BYTES_MAX: usize = 32 << 10;
 
 /// Size of all large requests that are being received or executed, and of the writes that wait for their turn.
@@ -16,6 +16,12 @@ const REQUEST_BYTES_MAX: usize = 512 << 20;
 
 /// The same for clients without a valid credential while auth is enabled, which cannot take memory from users.
 const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 20;
+
+/// Size of the keys and values in one response. A gRPC message cannot be larger.
+pub(super) const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
+
+/// Size of all large responses that are being built or sent. One user can take enough for the largest.
+const ALL_RESPONSE_BYTES_MAX: usize = 2560 << 20;
 
 /// Both limits on request bytes have room for at least this many requests of `--max-request-bytes`.
 const LARGEST_REQUESTS_MIN: usize = 8;
@@ -56,6 +62,7 @@ const BACKUPS_MAX: usize = 6;
 pub(super) struct ClientLimits {
     pub(super) request_bytes: Arc<SharedLimit<Owner>>,
     pub(super) anonymous_request_bytes: Arc<SharedLimit<Owner>>,
+    pub(super) response_bytes: Arc<SharedLimit<Owner>>,
     writes: Arc<Semaphore>,
     writes_by_owner: OwnerSemaphores<Owner>,
     proposed_bytes: OwnerSemaphores<Owner>,
@@ -79,6 +86,7 @@ impl ClientLimits {
         ClientLimits {
             request_bytes: request_bytes(REQUEST_BYTES_MAX),
             anonymous_request_bytes: request_bytes(ANONYMOUS_REQUEST_BYTES_MAX),
+            response_bytes: SharedLimit::with_reserve(scaled(ALL_RESPONSE_BYTES_MAX)),
             writes: Arc::new(Semaphore::new(scaled(WRITES_MAX))),
             writes_by_owner: OwnerSemaphores::new(scaled(WRITES_PER_OWNER_MAX)),
             proposed_bytes: OwnerSemaphores::new(scaled(PROPOSED_BYTES_PER_OWNER_MAX)),
@@ -103,6 +111,7 @@ impl ClientLimits {
                 "the limit on anonymous request bytes",
                 &self.anonymous_request_bytes,
             ),
+            ("the limit on response bytes", &self.response_bytes),
             ("the limit on watches", &self.watch_bytes),
             ("the limit on administrators' backups", &self.admin_backups),
             ("the limit on other users' backups", &self.other_backups),

@@ -20,6 +20,7 @@ mod metrics;
 pub(super) mod owner;
 mod queue;
 mod range_stream;
+mod response_memory;
 mod staleness;
 pub(super) mod startup;
 mod stream_access;
@@ -32,7 +33,7 @@ use crate::audit::{AuditLog, AuditedRequestResources};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::metrics::{HealthCheckMetrics, RpcMetrics};
-use crate::node::{Node, ReadView, WritePermits};
+use crate::node::{Node, NodeError, ProposalRejection, ReadView, WritePermits};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
@@ -40,7 +41,7 @@ use crate::platform::{
     BackgroundPool, Clock, TrafficCounters, WarningRateLimiter, WatchChannelReceiver,
 };
 use crate::state::{
-    ApplyError, ApplyResponse, Caller, Command, MemberOp, Op, planted_checks_early,
+    ApplyError, ApplyResponse, Caller, Command, MemberOp, Op, ReturnedReads, planted_checks_early,
 };
 use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
@@ -219,6 +220,9 @@ impl Api {
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
         let is_denied = early_denial(&view, &caller, &op).is_some();
+        if let Some(reads) = ReturnedReads::of_write(&op) {
+            Box::pin(self.reserve_write_response((call, &view), (&caller, &op), reads)).await?;
+        }
         drop(view);
         if self.exceeds_quota(&op) {
             // Boxed, so that it does not enlarge the future of every write.
@@ -244,10 +248,17 @@ impl Api {
             caller,
             op,
         };
-        let outcome = self
+        let proposed = self
             .node
-            .propose_holding(permits, command, call.deadline())
-            .await?;
+            .propose_holding(permits, &command, call.deadline());
+        let outcome = match proposed.await {
+            // Concurrent writes have taken the space. The check raises the alarm.
+            Err(error @ NodeError::Hindered(ProposalRejection::NoSpace)) => {
+                Box::pin(self.check_space(call, &command.caller, &command.op)).await?;
+                return Err(error.into());
+            }
+            outcome => outcome?,
+        };
         outcome.note_in(call.audit());
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {

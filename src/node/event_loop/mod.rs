@@ -6,6 +6,7 @@ mod defragment;
 mod members;
 mod preconditions;
 mod propose;
+mod quota;
 mod self_check;
 mod snapshots;
 mod status;
@@ -16,7 +17,7 @@ use super::apply::{AppliedBatchResults, LogEntryApplier};
 use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
-use super::conf_change::PendingRemovals;
+use super::conf_change::{PendingGrowth, PendingRemovals};
 use super::defragmentation::DefragmentationState;
 use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
@@ -82,6 +83,8 @@ pub(super) struct EventLoop {
     /// Work that must wait until raft's current `Ready` has been processed. The work consists of calls into raft and of
     /// store maintenance, such as defragmentation.
     pub(super) deferred: DeferredEventLoopWork,
+    pub(super) quota_bytes: u64,
+    pub(super) max_request_bytes: usize,
 }
 
 /// Work that the event loop postpones until it has processed the current `Ready`. The work has to wait because raft
@@ -97,6 +100,7 @@ pub(super) struct DeferredEventLoopWork {
     retry_read_index: bool,
     defragmentation: DefragmentationState,
     removals: PendingRemovals,
+    growth: PendingGrowth,
     /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
     /// requested.
     truncate_up_to: Option<u64>,

@@ -1,7 +1,7 @@
 //! Passes pending proposals to raft, or forwards them to the leader.
 
 use super::EventLoop;
-use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
+use crate::node::conf_change::{LeaderCheck, ProposalAppendOutcome, ProposalRejection};
 use crate::node::event::ForwardedProposal;
 use crate::node::versions::needs_newer_cluster;
 use crate::tuning;
@@ -43,7 +43,7 @@ impl EventLoop {
         let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
             let origin = ProposalOrigin::Local(proposal.request_id);
-            let (entry, needs_check) = (proposal.entry, proposal.needs_leader_check);
+            let (entry, check) = (proposal.entry, proposal.leader_check);
             if self.is_leaving(self.raft.raft.id) {
                 self.report_append_result(origin, ProposalAppendOutcome::Dropped, term);
             } else if needs_newer_cluster(proposal.required_version, &self.applier.state) {
@@ -53,14 +53,14 @@ impl EventLoop {
                     term,
                 );
             } else {
-                self.append_to(&mut batch, entry, needs_check, origin, term);
+                self.append_to(&mut batch, entry, check, origin, term);
             }
         }
         for ForwardedProposal {
             sender,
             term: expected,
             entry,
-            needs_leader_check,
+            leader_check,
             required_version,
             answer,
         } in std::mem::take(&mut self.forwarded)
@@ -76,7 +76,7 @@ impl EventLoop {
                 self.append_to(
                     &mut batch,
                     entry,
-                    needs_leader_check,
+                    leader_check,
                     ProposalOrigin::Peer(answer),
                     term,
                 );
@@ -91,11 +91,11 @@ impl EventLoop {
         &mut self,
         batch: &mut ProposalBatch,
         entry: bytes::Bytes,
-        needs_leader_check: bool,
+        leader_check: LeaderCheck,
         origin: ProposalOrigin,
         term: u64,
     ) {
-        if needs_leader_check {
+        if let LeaderCheck::Command = leader_check {
             self.append_batch(std::mem::take(batch), term);
             let command = decode(&entry).expect("a proposed log entry can always be decoded");
             let outcome = match command.quota_checked_at() {
@@ -106,6 +106,12 @@ impl EventLoop {
                 )),
             };
             if let Some(outcome) = outcome {
+                return self.report_append_result(origin, outcome, term);
+            }
+        }
+        if let LeaderCheck::Quota(growth) = leader_check {
+            let index = self.raft.raft.raft_log.last_index() + batch.entries.len() as u64 + 1;
+            if let Some(outcome) = self.reserve_space(growth, index) {
                 return self.report_append_result(origin, outcome, term);
             }
         }

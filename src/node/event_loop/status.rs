@@ -27,7 +27,7 @@ impl EventLoop {
             applied_index: self.applier.state.meta().applied_index,
             db_size,
             db_size_in_use,
-            kv_bytes: self.applier.storage.kv_bytes(),
+            kv_bytes: self.quota_used_bytes(),
         };
         self.metrics.committed.raise_to(raft.raft_log.committed);
         let leader_before = self.status.borrow().leader;

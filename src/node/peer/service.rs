@@ -10,7 +10,7 @@ use crate::hold::{self, HoldPoint};
 use crate::message_hooks::{self, RaftMessageRpcId};
 use crate::metrics::MemberMetrics;
 use crate::node::ReadView;
-use crate::node::conf_change::{ProposalAppendOutcome, needs_leader_check};
+use crate::node::conf_change::{LeaderCheck, ProposalAppendOutcome};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
 use crate::node::histories::{PeerHistories, history_of};
@@ -301,7 +301,7 @@ impl PeerServiceInner {
         Ok(ForwardedProposal {
             sender,
             term,
-            needs_leader_check: needs_leader_check(&command),
+            leader_check: LeaderCheck::of(&command),
             required_version: required_cluster_version(&self.view.get().state, &command, &entry),
             entry,
             answer,

@@ -4,6 +4,7 @@
 use super::send_state::ProposalSendState;
 use super::{Proposal, ProposalReply, RequestIdGenerator};
 use crate::config::Config;
+use crate::node::conf_change::LeaderCheck;
 use crate::state::{Caller, Command, Op, Version};
 use crate::wire::entry;
 use std::sync::Arc;
@@ -62,7 +63,7 @@ impl InternalProposer {
         let proposal = Proposal {
             request_id,
             entry,
-            needs_leader_check: false,
+            leader_check: LeaderCheck::None,
             // The caller sets the required version if the entry needs a newer one.
             required_version: Version::OLDEST,
             deadline: Instant::now() + self.timeout,

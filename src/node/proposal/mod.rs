@@ -9,7 +9,7 @@ pub(in crate::node) mod internal;
 pub(in crate::node) mod send_state;
 
 use crate::audit::CallAuditRecorder;
-use crate::node::conf_change::ProposalRejection;
+use crate::node::conf_change::{LeaderCheck, ProposalRejection};
 use crate::node::proposal::send_state::ProposalSendState;
 use crate::state::{ApplyError, ApplyResponse, Command, ResponseUse, State, Version};
 use bytes::Bytes;
@@ -71,7 +71,7 @@ pub(in crate::node) type ProposalReply = Result<ProposalOutcome, ProposalRejecti
 pub(in crate::node) struct Proposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    pub(in crate::node) needs_leader_check: bool,
+    pub(in crate::node) leader_check: LeaderCheck,
     /// Lowest cluster version at which this log entry may be appended to the log.
     pub(in crate::node) required_version: Version,
     /// Time at which the caller stops waiting.
@@ -88,7 +88,7 @@ pub(crate) type WritePermits = (Option<Arc<OwnedSemaphorePermit>>, [OwnedSemapho
 pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    pub(in crate::node) needs_leader_check: bool,
+    pub(in crate::node) leader_check: LeaderCheck,
     pub(in crate::node) required_version: Version,
     pub(in crate::node) deadline: Instant,
     pub(in crate::node) stage: Arc<ProposalSendState>,
@@ -152,7 +152,7 @@ impl ProposalTracker {
                 outgoing.push(OutgoingProposal {
                     request_id,
                     entry: proposal.entry.clone(),
-                    needs_leader_check: proposal.needs_leader_check,
+                    leader_check: proposal.leader_check,
                     required_version: proposal.required_version,
                     deadline: proposal.deadline,
                     stage: Arc::clone(&proposal.stage),
@@ -324,7 +324,7 @@ mod tests {
     fn add(proposals: &mut ProposalTracker, request_id: u64) -> oneshot::Receiver<ProposalReply> {
         let (answer, outcome) = oneshot::channel();
         proposals.add(Proposal {
-            needs_leader_check: false,
+            leader_check: LeaderCheck::None,
             required_version: Version::OLDEST,
             request_id,
             entry: Bytes::new(),

@@ -6,14 +6,13 @@
 use super::super::command::{
     Caller, CallerIdentity, Credential, DeleteRange, KeyAndRangeEnd, Put, Range, Txn, TxnOp,
 };
-use super::super::key_range::KeyUpperBound;
 use super::super::lease::LeaseTable;
 use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
-use super::permission_cache::UserPermissions;
-use super::range_set::RangeSet;
+use super::permission_cache::{KeyUse, UserKeys};
+use super::range_set::IntervalEnd;
 use bytes::Bytes;
 
 /// The keys that a caller may read and write.
@@ -22,7 +21,7 @@ pub(in crate::state) enum KeyAccess<'a> {
     /// The caller may access all keys.
     Unrestricted,
     /// The caller may access the keys that its roles allow.
-    Limited(&'a UserPermissions),
+    Limited(UserKeys<'a>),
     /// The caller may access no keys, because the common name (CN) of its certificate is not a known user.
     Nothing,
 }
@@ -221,7 +220,7 @@ impl AuthStore {
     /// the user.
     pub(in crate::state) fn access_of(&self, user: &UserName) -> KeyAccess<'_> {
         match self.permissions.of(user) {
-            Some(rights) if rights.root => KeyAccess::Unrestricted,
+            Some(rights) if rights.is_root() => KeyAccess::Unrestricted,
             Some(rights) => KeyAccess::Limited(rights),
             None => KeyAccess::Nothing,
         }
@@ -264,7 +263,7 @@ impl AuthStore {
 
     fn check_root(&self, user: &UserName) -> Result<(), ApplyError> {
         match self.permissions.of(user) {
-            Some(rights) if rights.root => Ok(()),
+            Some(rights) if rights.is_root() => Ok(()),
             Some(_) => Err(ApplyError::PermissionDenied),
             None => Err(ApplyError::UserNotFound),
         }
@@ -290,12 +289,12 @@ fn claimed_revision(caller: &Caller) -> Option<u64> {
 impl KeyAccess<'_> {
     /// Checks that the caller may read `range`.
     pub(in crate::state) fn read(&self, range: &KeyAndRangeEnd) -> Result<(), ApplyError> {
-        self.covers(range, |rights| &rights.read)
+        self.covers(range, KeyUse::Read)
     }
 
     /// Checks that the caller may write `range`.
     pub(in crate::state) fn write(&self, range: &KeyAndRangeEnd) -> Result<(), ApplyError> {
-        self.covers(range, |rights| &rights.write)
+        self.covers(range, KeyUse::Write)
     }
 
     /// Checks that the caller may read every key of the lease `id`.
@@ -304,7 +303,7 @@ impl KeyAccess<'_> {
         leases: &LeaseTable,
         id: i64,
     ) -> Result<(), ApplyError> {
-        self.covers_attached(leases, id, |rights| &rights.read)
+        self.covers_attached(leases, id, KeyUse::Read)
     }
 
     /// Checks that the caller may write every key of the lease `id`.
@@ -313,7 +312,7 @@ impl KeyAccess<'_> {
         leases: &LeaseTable,
         id: i64,
     ) -> Result<(), ApplyError> {
-        self.covers_attached(leases, id, |rights| &rights.write)
+        self.covers_attached(leases, id, KeyUse::Write)
     }
 
     /// Checks that the caller may execute `put`. The caller needs write permission on the key. If the put names a
@@ -368,31 +367,27 @@ impl KeyAccess<'_> {
         &self,
         leases: &LeaseTable,
         id: i64,
-        set: impl Fn(&UserPermissions) -> &RangeSet,
+        key_use: KeyUse,
     ) -> Result<(), ApplyError> {
         let mut from = Bytes::new();
         while let Some(key) = leases.first_key_from(id, from) {
             let end = match self {
                 KeyAccess::Unrestricted => break,
-                KeyAccess::Limited(rights) => set(rights).end_of_interval_with(key),
+                KeyAccess::Limited(rights) => rights.end_of_interval_with(key_use, key),
                 KeyAccess::Nothing => None,
             };
             match end.ok_or(ApplyError::PermissionDenied)? {
-                KeyUpperBound::Before(end) => from = end.clone(),
-                KeyUpperBound::Open => break,
+                IntervalEnd::Before(end) => from = end.clone(),
+                IntervalEnd::Open => break,
             }
         }
         Ok(())
     }
 
-    fn covers(
-        &self,
-        range: &KeyAndRangeEnd,
-        set: impl Fn(&UserPermissions) -> &RangeSet,
-    ) -> Result<(), ApplyError> {
+    fn covers(&self, range: &KeyAndRangeEnd, key_use: KeyUse) -> Result<(), ApplyError> {
         match self {
             KeyAccess::Unrestricted => Ok(()),
-            KeyAccess::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
+            KeyAccess::Limited(rights) if rights.covers(key_use, &range.interval()) => Ok(()),
             KeyAccess::Limited(_) | KeyAccess::Nothing => Err(ApplyError::PermissionDenied),
         }
     }

@@ -104,8 +104,13 @@ impl AuthStore {
 
     fn rebuilt_permissions(&self) -> PermissionCache {
         let mut permissions = PermissionCache::default();
+        for (name, role) in &self.roles {
+            for (range, kind) in role.iter() {
+                permissions.add_permission(name, (range, *kind), 1);
+            }
+        }
         for (name, user) in &self.users {
-            permissions.set_user(name, None, Some(user), &self.roles);
+            permissions.set_user(name, None, Some(user));
         }
         permissions
     }
@@ -201,7 +206,7 @@ impl AuthStore {
             None => self.users.remove(&name),
         };
         self.permissions
-            .set_user(&name, before.as_ref(), user.as_ref(), &self.roles);
+            .set_user(&name, before.as_ref(), user.as_ref());
         effects.writes.push(StoreWrite::User(name, user));
     }
 }

@@ -1,149 +1,153 @@
-//! Cache of the keys that each user may read and write, derived from users and roles so that a check costs one lookup.
-//! It corresponds to etcd's unified cache (`server/auth/range_perm_cache.go`), but is updated incrementally: a change
-//! touches only the affected users.
+//! Cache of the keys that each role and user may read and write. It corresponds to etcd's unified cache
+//! (`server/auth/range_perm_cache.go`), but its size and the time of an update follow the change.
+//!
+//! A check looks into each of the user's roles, so all holders share a role's keys. Only a user with many roles has a
+//! merged copy of them, which bounds the number of lookups.
 
 use super::super::command::{KeyAndRangeEnd, Op, PermissionKind};
-use super::super::key_range::KeyUpperBound;
+use super::super::key_range::{KeyRange, KeyUpperBound};
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::record::UserRecord;
-use super::range_set::RangeSet;
-use super::role::Role;
+use super::range_set::{IntervalEnd, RangeSet};
 use crate::planted::{Bug, planted};
+use bytes::Bytes;
+use imbl::ordset::DiffItem;
 use imbl::{OrdMap, OrdSet};
 
-/// Cache of each user's effective permissions. Every existing user is in the cache, and a user who does not exist never
-/// is.
+/// Most roles of a user that are not merged. In a simulation the limit is tiny, so that its users often exceed it.
+const SEPARATE_ROLES_MAX: usize = if cfg!(simulated) { 2 } else { 16 };
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct PermissionCache {
+    /// Has exactly the existing users.
     by_user: OrdMap<UserName, UserPermissions>,
-    /// The users that hold each role. A role that no user holds is absent from the map.
-    holders: OrdMap<RoleName, OrdSet<UserName>>,
+    /// Lacks the roles that grant no key.
+    by_role: OrdMap<RoleName, GrantedKeys>,
+    holders: Holders,
+    /// The holders whose roles are merged.
+    merging_holders: Holders,
 }
 
-/// The union of the permissions of a user's roles.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::state) struct UserPermissions {
+struct UserPermissions {
     /// Whether the user holds the role `root`, which allows access to all keys.
-    pub(super) root: bool,
-    /// Keys that the user may read.
-    pub(super) read: RangeSet,
-    /// Keys that the user may write.
-    pub(super) write: RangeSet,
+    root: bool,
+    /// The user's roles, unless they are merged.
+    separate: Vec<RoleName>,
+    merged: GrantedKeys,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct GrantedKeys {
+    read: RangeSet,
+    write: RangeSet,
+}
+
+/// The users that hold each role. A role without any is absent.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Holders(OrdMap<RoleName, OrdSet<UserName>>);
+
+/// What a request does with keys.
+#[derive(Clone, Copy)]
+pub(super) enum KeyUse {
+    Read,
+    Write,
+}
+
+/// The permissions of one user.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::state) struct UserKeys<'a> {
+    user: &'a UserPermissions,
+    by_role: &'a OrdMap<RoleName, GrantedKeys>,
 }
 
 impl PermissionCache {
     /// Returns the permissions of `user`, or `None` if the user does not exist.
-    pub(super) fn of(&self, user: &UserName) -> Option<&UserPermissions> {
-        self.by_user.get(user)
+    pub(super) fn of(&self, user: &UserName) -> Option<UserKeys<'_>> {
+        let (user, by_role) = (self.by_user.get(user)?, &self.by_role);
+        Some(UserKeys { user, by_role })
     }
 
     pub(super) fn holds(&self, user: &UserName, role: &RoleName) -> bool {
-        self.holders
-            .get(role)
-            .is_some_and(|holders| holders.contains(user))
+        (self.holders.0.get(role)).is_some_and(|holders| holders.contains(user))
     }
 
     /// Returns the users that hold `role`, sorted by name.
     pub(super) fn holders(&self, role: &RoleName) -> Vec<UserName> {
-        self.holders
-            .get(role)
-            .into_iter()
-            .flatten()
-            .cloned()
-            .collect()
+        self.holders.of(role).cloned().collect()
     }
 
     /// Estimates the memory that an earlier copy of the cache keeps alive after `op`. It stops counting at `limit` bytes.
     pub(super) fn bytes_replaced_by(&self, op: &Op, limit: usize) -> usize {
-        // The tree nodes that lead to a user, and one interval in half-empty nodes.
-        const USER_BYTES: usize = 16 << 10;
-        const INTERVAL_BYTES: usize = 256;
-        let of_user = |name| {
-            let intervals =
-                |it: &UserPermissions| it.read.interval_count() + it.write.interval_count();
-            USER_BYTES + self.of(name).map_or(0, intervals) * INTERVAL_BYTES
+        // The tree nodes that lead to a user or a permission.
+        const PATH_BYTES: usize = 16 << 10;
+        const BOUNDARY_BYTES: usize = 128;
+        let size = |keys: Option<&GrantedKeys>| {
+            let count = keys.map_or(0, |it| it.read.boundary_count() + it.write.boundary_count());
+            PATH_BYTES + count * BOUNDARY_BYTES
         };
+        let of_user = |name| size(self.by_user.get(name).map(|it| &it.merged));
+        let users_max = limit.div_ceil(PATH_BYTES);
         #[expect(
             clippy::wildcard_enum_match_arm,
             reason = "the estimate decides no entry"
         )]
         match op {
-            Op::UserDelete(user)
-            | Op::UserChangePassword(user, ..)
-            | Op::UserGrantRole(user, _)
-            | Op::UserRevokeRole(user, _) => of_user(user),
-            Op::RoleDelete(role)
-            | Op::RoleGrantPermission(role, _)
-            | Op::RoleRevokePermission(role, _) => {
-                let holders = self.holders.get(role).into_iter().flatten();
-                USER_BYTES
-                    + holders
-                        .take(limit.div_ceil(USER_BYTES))
-                        .map(of_user)
-                        .sum::<usize>()
+            Op::UserDelete(user) | Op::UserRevokeRole(user, _) => of_user(user),
+            Op::UserGrantRole(user, role) => of_user(user).min(size(self.by_role.get(role))),
+            Op::RoleDelete(role) => {
+                let holders = self.holders.of(role).take(users_max);
+                size(self.by_role.get(role)) + holders.map(of_user).sum::<usize>()
             }
-            _ => USER_BYTES,
+            Op::RoleGrantPermission(role, _) | Op::RoleRevokePermission(role, _) => {
+                PATH_BYTES * (1 + self.merging_holders.of(role).take(users_max).count())
+            }
+            _ => PATH_BYTES,
         }
     }
 
-    /// Rebuilds the cached permissions of one user. `before` is the old record (`None` for a new user), and `user` is
-    /// the new record (`None` for a deleted user).
+    /// Records a change of one user. `before` is the old record (`None` for a new user), and `user` is the new record
+    /// (`None` for a deleted user).
     pub(super) fn set_user(
         &mut self,
         name: &UserName,
         before: Option<&UserRecord>,
         user: Option<&UserRecord>,
-        roles: &OrdMap<RoleName, Role>,
     ) {
-        for role in before.into_iter().flat_map(|before| &before.roles) {
-            self.remove_holder(name, role);
-        }
-        let Some(user) = user else {
-            self.by_user.remove(name);
-            return;
-        };
-        let mut permissions = UserPermissions::default();
-        for role in &user.roles {
-            self.holders
-                .entry(role.clone())
-                .or_default()
-                .insert(name.clone());
-            permissions.root |= role.as_str() == ROOT;
-            for (range, kind) in roles.get(role).into_iter().flat_map(Role::iter) {
-                permissions.grant(range, *kind);
+        let [old, new] = [before, user].map(|it| it.map(|it| it.roles.clone()).unwrap_or_default());
+        for_each_change(&old, &new, |role, times| {
+            self.holders.add(role, name, times)
+        });
+        let mut permissions = self.by_user.remove(name).unwrap_or_default();
+        permissions.root = new.contains(&RoleName::from(ROOT));
+        let [old_merged, new_merged] =
+            [&old, &new].map(|roles| match roles.len() > SEPARATE_ROLES_MAX {
+                true => roles.clone(),
+                false => OrdSet::new(),
+            });
+        for_each_change(&old_merged, &new_merged, |role, times| {
+            self.merging_holders.add(role, name, times);
+            if let Some(keys) = self.by_role.get(role).filter(|_| !new_merged.is_empty()) {
+                permissions.merged.add_all(keys, times);
             }
+        });
+        permissions.separate.clear();
+        if new_merged.is_empty() {
+            permissions.separate.extend(new);
+            permissions.merged = GrantedKeys::default();
         }
-        self.by_user.insert(name.clone(), permissions);
-    }
-
-    /// Updates the cache after `role` has been granted a permission. The permission is added to the cached permissions
-    /// of every user who holds the role.
-    pub(super) fn grant(&mut self, role: &RoleName, range: &KeyAndRangeEnd, kind: PermissionKind) {
-        for holder in self.holders.get(role).into_iter().flatten() {
-            let permissions = self
-                .by_user
-                .get_mut(holder)
-                .expect("every user in the index from roles to their users exists");
-            permissions.grant(range, kind);
+        if user.is_some() {
+            self.by_user.insert(name.clone(), permissions);
         }
     }
 
-    /// Removes the user `name` from the set of users that hold `role`. The cached permissions of that user are not
-    /// changed.
-    pub(super) fn remove_holder(&mut self, name: &UserName, role: &RoleName) {
-        let holders = self
-            .holders
-            .get_mut(role)
-            .expect("every granted role is in the index from roles to their users");
-        holders.remove(name);
-        if holders.is_empty() {
-            self.holders.remove(role);
-        }
-    }
-}
-
-impl UserPermissions {
-    fn grant(&mut self, range: &KeyAndRangeEnd, kind: PermissionKind) {
+    /// Records that `role` has gained a permission if `times` is 1, or lost it if `times` is -1.
+    pub(super) fn add_permission(
+        &mut self,
+        role: &RoleName,
+        (range, kind): (&KeyAndRangeEnd, PermissionKind),
+        times: i32,
+    ) {
         // An imported image may contain ranges that a grant would reject. As in etcd, they grant nothing.
         let Some(interval) = range.granted_interval() else {
             return;
@@ -151,14 +155,219 @@ impl UserPermissions {
         if planted(Bug::RangeMergeEdgesD) && interval.end == KeyUpperBound::Open {
             return;
         }
-        match kind {
-            PermissionKind::Read => self.read.insert(interval),
-            PermissionKind::Write => self.write.insert(interval),
-            PermissionKind::ReadWrite => {
-                self.read.insert(interval.clone());
-                self.write.insert(interval);
-            }
-            PermissionKind::Unknown(_) => {}
+        let mut keys = GrantedKeys::default();
+        if let PermissionKind::Read | PermissionKind::ReadWrite = kind {
+            keys.read.add(&interval, 1);
         }
+        if let PermissionKind::Write | PermissionKind::ReadWrite = kind {
+            keys.write.add(&interval, 1);
+        }
+        self.add_keys(role, &keys, times);
+    }
+
+    /// Records that `role` has lost all its permissions.
+    pub(super) fn clear_role(&mut self, role: &RoleName) {
+        if let Some(keys) = self.by_role.remove(role) {
+            self.add_to_merged(role, &keys, -1);
+        }
+    }
+
+    fn add_keys(&mut self, role: &RoleName, keys: &GrantedKeys, times: i32) {
+        let own = self.by_role.entry(role.clone()).or_default();
+        own.add_all(keys, times);
+        if *own == GrantedKeys::default() {
+            self.by_role.remove(role);
+        }
+        self.add_to_merged(role, keys, times);
+    }
+
+    fn add_to_merged(&mut self, role: &RoleName, keys: &GrantedKeys, times: i32) {
+        for holder in self.merging_holders.of(role) {
+            let user = self.by_user.get_mut(holder).expect("every holder exists");
+            user.merged.add_all(keys, times);
+        }
+    }
+}
+
+/// Calls `change` with 1 for each role that only `new` has, and with -1 for each that only `old` has. The parts that
+/// both share cost no time.
+fn for_each_change(
+    old: &OrdSet<RoleName>,
+    new: &OrdSet<RoleName>,
+    mut change: impl FnMut(&RoleName, i32),
+) {
+    for item in old.diff(new) {
+        match item {
+            DiffItem::Add(role) => change(role, 1),
+            DiffItem::Remove(role) => change(role, -1),
+        }
+    }
+}
+
+impl GrantedKeys {
+    fn add_all(&mut self, other: &GrantedKeys, times: i32) {
+        self.read.add_all(&other.read, times);
+        self.write.add_all(&other.write, times);
+    }
+}
+
+impl Holders {
+    fn of(&self, role: &RoleName) -> impl Iterator<Item = &UserName> {
+        self.0.get(role).into_iter().flatten()
+    }
+
+    fn add(&mut self, role: &RoleName, user: &UserName, times: i32) {
+        let holders = self.0.entry(role.clone()).or_default();
+        if times > 0 {
+            holders.insert(user.clone());
+        } else if holders.remove(user).is_some() && holders.is_empty() {
+            self.0.remove(role);
+        }
+    }
+}
+
+impl<'a> UserKeys<'a> {
+    pub(super) fn is_root(self) -> bool {
+        self.user.root
+    }
+
+    /// Whether the user may use every key of `range`, through one role or several. An empty range is covered only if
+    /// its start key is, as in etcd. This case matters because clients that compute their ranges sometimes request
+    /// empty ones.
+    pub(super) fn covers(self, key_use: KeyUse, range: &KeyRange) -> bool {
+        let mut from = &range.start;
+        loop {
+            match self.end_of_interval_with(key_use, from) {
+                Some(IntervalEnd::Before(end)) if range.end.is_above(end) => from = end,
+                end => return end.is_some(),
+            }
+        }
+    }
+
+    /// If the user may use `key`, returns a later key up to which that holds for all keys.
+    pub(super) fn end_of_interval_with(
+        self,
+        key_use: KeyUse,
+        key: &Bytes,
+    ) -> Option<IntervalEnd<'a>> {
+        self.granted().find_map(|keys| match key_use {
+            KeyUse::Read => keys.read.end_of_interval_with(key),
+            KeyUse::Write => keys.write.end_of_interval_with(key),
+        })
+    }
+
+    fn granted(self) -> impl Iterator<Item = &'a GrantedKeys> {
+        let separate = self
+            .user
+            .separate
+            .iter()
+            .filter_map(|role| self.by_role.get(role));
+        std::iter::once(&self.user.merged).chain(separate)
+    }
+}
+
+impl PartialEq for UserKeys<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.user.root == other.user.root && self.granted().eq(other.granted())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::tests::small_keys::{range_contains, raw_ranges, sample_keys};
+    use proptest::prelude::*;
+
+    /// Returns a cache in which the user `u` may read `grants`, which are dealt out to `roles` roles.
+    fn cache_with(grants: &[KeyAndRangeEnd], roles: usize) -> PermissionCache {
+        let (mut cache, mut user) = (PermissionCache::default(), UserRecord::default());
+        for (number, grant) in grants.iter().enumerate() {
+            let role = RoleName((number % roles).to_string());
+            cache.add_permission(&role, (grant, PermissionKind::Read), 1);
+            user.roles.insert(role);
+        }
+        cache.set_user(&"u".into(), None, Some(&user));
+        cache
+    }
+
+    /// Asks for `query` with one role, with separate roles and with merged ones, which must agree.
+    fn covers(caches: &[PermissionCache; 3], query: &KeyAndRangeEnd) -> bool {
+        let covers = |it: &PermissionCache| {
+            it.of(&"u".into())
+                .unwrap()
+                .covers(KeyUse::Read, &query.interval())
+        };
+        let [first, second, third] = caches.each_ref().map(covers);
+        assert_eq!([first, first], [second, third], "{query:?}");
+        first
+    }
+
+    fn caches(grants: &[KeyAndRangeEnd]) -> [PermissionCache; 3] {
+        [1, 2, 3].map(|roles| cache_with(grants, roles))
+    }
+
+    proptest! {
+        #[test]
+        fn range_is_covered_only_if_no_key_of_it_is_missing(
+            mut grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
+        ) {
+            let (caches, probes) = (caches(&grants), sample_keys());
+            grants.retain(|grant| !grant.key.is_empty());
+            let is_granted = |key| grants.iter().any(|grant| range_contains(grant, key));
+            let granted = Vec::from_iter(probes.iter().map(is_granted));
+            for query in raw_ranges() {
+                let mut inside = probes.iter().zip(&granted).filter(|(key, _)| range_contains(&query, key)).peekable();
+                let expected = match inside.peek() {
+                    Some(_) => inside.all(|(_, granted)| *granted),
+                    None => grants.iter().any(|grant| range_contains(grant, &query.key)),
+                };
+                prop_assert_eq!(covers(&caches, &query), expected, "{:?}", query);
+            }
+        }
+    }
+
+    #[track_caller]
+    fn check(
+        grants: &[(&'static str, &'static str)],
+        query: (&'static str, &'static str),
+        covered: bool,
+    ) {
+        let raw = |(key, end): (&'static str, &'static str)| KeyAndRangeEnd {
+            key: key.into(),
+            range_end: end.into(),
+        };
+        let grants: Vec<KeyAndRangeEnd> = grants.iter().copied().map(raw).collect();
+        assert_eq!(covers(&caches(&grants), &raw(query)), covered);
+    }
+
+    #[test]
+    fn keys_at_the_boundaries_of_grants_are_covered_exactly() {
+        check(&[("a", "c")], ("a", ""), true);
+        check(&[("a", "c")], ("c", ""), false);
+        check(&[("a", "c")], ("b", "c"), true);
+        check(&[("a", "c")], ("b", "c\0"), false);
+        check(&[("a", "c"), ("c", "e")], ("a", "e"), true);
+        check(&[("a", "c"), ("c\0", "e")], ("a", "e"), false);
+        check(&[("a", "c"), ("c", ""), ("c\0", "e")], ("a", "e"), true);
+        check(&[("a", "b"), ("c", "d")], ("a", "d"), false);
+        check(&[("a", "")], ("a", "a\0"), true);
+        check(&[("a", "")], ("a", "\0"), false);
+        check(&[("a", "\0")], ("b", "\0"), true);
+        check(&[("b", "\0")], ("a", "\0"), false);
+        check(&[("\0", "\0")], ("\0", "\0"), true);
+        check(&[("a", "\0")], ("b", "a"), true);
+        check(&[("a", "c")], ("b", "b"), true);
+        check(&[("a", "c")], ("c", "a"), false);
+        check(&[], ("a", ""), false);
+    }
+
+    #[test]
+    fn change_of_a_shared_role_touches_no_holder() {
+        let (role, key) = (RoleName::from("0"), KeyAndRangeEnd::single(&"k".into()));
+        let mut cache = cache_with(std::slice::from_ref(&key), 1);
+        let before = cache.clone();
+        cache.add_permission(&role, (&key, PermissionKind::Read), -1);
+        assert!(cache.by_user.ptr_eq(&before.by_user));
+        assert_ne!(cache.of(&"u".into()), before.of(&"u".into()));
     }
 }

@@ -1,91 +1,183 @@
-//! A set of keys stored as sorted, disjoint, non-adjacent intervals, used for the union of a user's permissions.
-//! Insertion merges neighbours, so a single lookup tells whether a request is covered, even by grants of different
-//! roles. There is no removal: another grant may still cover a revoked range, so the set is rebuilt instead.
+//! A union of key intervals, from which an interval can be removed again. Every operation takes logarithmic time, however
+//! the intervals overlap.
+//!
+//! The set stores the keys at which intervals begin or end, each with the change in the number of intervals there. A key
+//! is in the set if the sum of the changes up to it is positive. The boundaries form a treap whose priorities are hashes
+//! of the keys, so equal sets have the same shape.
 
 use crate::state::key_range::{KeyRange, KeyUpperBound};
 use bytes::Bytes;
-use imbl::OrdMap;
+use std::cmp::Ordering;
+use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// A set of keys, stored as a union of key intervals. Cloning it is cheap, because clones share their data.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct RangeSet {
-    /// Maps the start of each interval to its end. No two intervals overlap or are adjacent.
-    intervals: OrdMap<IntervalStartKey, KeyUpperBound>,
-}
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RangeSet(Option<Arc<Boundary>>);
 
-/// The first key of an interval. A copy of the key's first bytes is stored directly in this struct, and those bytes are
-/// usually enough to compare two keys. A search through thousands of intervals thus avoids a CPU cache miss at each
-/// step.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct IntervalStartKey {
-    /// The first 16 bytes of the key, read as one number. A shorter key is padded with zero bytes. If two keys have
-    /// different numbers, comparing the numbers gives the order of the keys.
-    head: u128,
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Boundary {
     key: Bytes,
-}
-
-impl IntervalStartKey {
-    fn new(key: &Bytes) -> IntervalStartKey {
-        let mut head = [0; size_of::<u128>()];
-        let len = key.len().min(head.len());
-        head[..len].copy_from_slice(&key[..len]);
-        IntervalStartKey {
-            head: u128::from_be_bytes(head),
-            key: key.clone(),
-        }
-    }
+    priority: u64,
+    /// Number of intervals that begin at `key`, minus the number that end there. It is never 0.
+    change: i32,
+    /// Sum of the changes in this subtree.
+    total: i32,
+    /// Lowest sum of this subtree's changes up to one of its boundaries.
+    lowest: i32,
+    /// Number of boundaries in this subtree.
+    count: u32,
+    before: RangeSet,
+    after: RangeSet,
 }
 
 impl RangeSet {
-    pub(super) fn interval_count(&self) -> usize {
-        self.intervals.len()
+    pub(super) fn boundary_count(&self) -> usize {
+        self.0.as_ref().map_or(0, |root| root.count as usize)
     }
 
-    /// Adds the keys of `range` to the set, and merges the intervals that `range` overlaps or adjoins. This takes
-    /// amortised logarithmic time. One call may merge many intervals, but merging removes them, so the cost is paid
-    /// only once per inserted interval.
-    pub(super) fn insert(&mut self, range: KeyRange) {
+    /// Adds `range` if `times` is 1. If it is -1, removes a range that was added.
+    pub(super) fn add(&mut self, range: &KeyRange, times: i32) {
         if range.is_empty() {
             return;
         }
-        let KeyRange { start, mut end } = range;
-        let mut start = IntervalStartKey::new(&start);
-        if let Some((before, before_end)) = self.intervals.get_prev(&start)
-            && before_end.reaches(&start.key)
-        {
-            if *before_end >= end {
-                return;
+        self.add_change(&range.start, times);
+        if let KeyUpperBound::Before(end) = &range.end {
+            self.add_change(end, -times);
+        }
+    }
+
+    /// Like [`RangeSet::add`], for all intervals of `other`. A union shares the data of the larger set.
+    pub(super) fn add_all(&mut self, other: &RangeSet, times: i32) {
+        if times == 1 && other.boundary_count() > self.boundary_count() {
+            let smaller = std::mem::replace(self, other.clone());
+            self.add_all(&smaller, 1);
+        } else if let Some(root) = &other.0 {
+            self.add_all(&root.before, times);
+            self.add_change(&root.key, times * root.change);
+            self.add_all(&root.after, times);
+        }
+    }
+
+    /// If the set contains `key`, returns the first later key that it lacks.
+    pub(super) fn end_of_interval_with(&self, key: &Bytes) -> Option<IntervalEnd<'_>> {
+        let (mut tree, mut depth) = (self, 0);
+        while let Some(node) = &tree.0 {
+            tree = if node.key <= *key {
+                depth += node.before.total() + node.change;
+                &node.after
+            } else {
+                &node.before
+            };
+        }
+        (depth > 0).then(|| {
+            self.first_gap_after(key, 0)
+                .map_or(IntervalEnd::Open, IntervalEnd::Before)
+        })
+    }
+
+    /// `depth` is the sum of the changes before this subtree.
+    fn first_gap_after(&self, key: &Bytes, depth: i32) -> Option<&Bytes> {
+        let node = self.0.as_ref().filter(|node| depth + node.lowest <= 0)?;
+        let depth_at_node = depth + node.before.total() + node.change;
+        if node.key > *key {
+            let gap = node.before.first_gap_after(key, depth);
+            if let Some(gap) = gap.or((depth_at_node <= 0).then_some(&node.key)) {
+                return Some(gap);
             }
-            start = before.clone();
         }
-        while let Some((next, next_end)) = self.intervals.get_next(&start)
-            && end.reaches(&next.key)
-        {
-            let (next, next_end) = (next.clone(), next_end.clone());
-            self.intervals.remove(&next);
-            end = end.max(next_end);
-        }
-        self.intervals.insert(start, end);
+        node.after.first_gap_after(key, depth_at_node)
     }
 
-    /// Whether the set contains every key of `range`. An empty range is covered only if the set contains its start key,
-    /// as in etcd. This case matters because clients that compute their ranges sometimes request empty ones.
-    pub(super) fn covers(&self, range: &KeyRange) -> bool {
-        if range.is_empty() {
-            return self.covers(&KeyRange::single(&range.start));
-        }
-        // Only the last interval that starts at or before the range can cover it, because a gap separates it from the
-        // next one. If that interval ends before the range starts, it also fails the comparison of the ends.
-        self.intervals
-            .get_prev(&IntervalStartKey::new(&range.start))
-            .is_some_and(|(_, end)| *end >= range.end)
+    fn total(&self) -> i32 {
+        self.0.as_ref().map_or(0, |root| root.total)
     }
 
-    /// Returns the end of the interval that contains `key`, if there is one.
-    pub(super) fn end_of_interval_with(&self, key: &Bytes) -> Option<&KeyUpperBound> {
-        let (_, end) = self.intervals.get_prev(&IntervalStartKey::new(key))?;
-        end.is_above(key).then_some(end)
+    fn add_change(&mut self, key: &Bytes, change: i32) {
+        let (before, earlier_change, after) = std::mem::take(self).split(key);
+        let change = earlier_change + change;
+        let boundary = (change != 0).then(|| {
+            Arc::new(Boundary {
+                key: key.clone(),
+                priority: xxh3_64(key),
+                change,
+                total: change,
+                lowest: change,
+                count: 1,
+                before: RangeSet(None),
+                after: RangeSet(None),
+            })
+        });
+        *self = before.join(RangeSet(boundary)).join(after);
     }
+
+    /// Returns the boundaries before `key`, the change at `key`, and the boundaries after it.
+    fn split(mut self, key: &Bytes) -> (RangeSet, i32, RangeSet) {
+        let Some(node) = self.0.as_mut().map(Arc::make_mut) else {
+            return Default::default();
+        };
+        let (before, after) = (
+            std::mem::take(&mut node.before),
+            std::mem::take(&mut node.after),
+        );
+        match key.cmp(&node.key) {
+            Ordering::Equal => (before, node.change, after),
+            Ordering::Less => {
+                let (first, change, middle) = before.split(key);
+                node.set_children(middle, after);
+                (first, change, self)
+            }
+            Ordering::Greater => {
+                let (middle, change, last) = after.split(key);
+                node.set_children(before, middle);
+                (self, change, last)
+            }
+        }
+    }
+
+    /// Appends the boundaries of `later`, which must follow all of these.
+    fn join(mut self, mut later: RangeSet) -> RangeSet {
+        let (Some(first), Some(second)) = (&mut self.0, &mut later.0) else {
+            return RangeSet(self.0.or(later.0));
+        };
+        if first.priority >= second.priority {
+            let root = Arc::make_mut(first);
+            let (before, after) = (
+                std::mem::take(&mut root.before),
+                std::mem::take(&mut root.after),
+            );
+            root.set_children(before, after.join(later));
+            self
+        } else {
+            let root = Arc::make_mut(second);
+            let (before, after) = (
+                std::mem::take(&mut root.before),
+                std::mem::take(&mut root.after),
+            );
+            root.set_children(self.join(before), after);
+            later
+        }
+    }
+}
+
+impl Boundary {
+    fn set_children(&mut self, before: RangeSet, after: RangeSet) {
+        let depth = before.total() + self.change;
+        let lowest_before = before.0.as_ref().map_or(depth, |it| it.lowest);
+        let lowest_after = after.0.as_ref().map_or(depth, |it| depth + it.lowest);
+        let count = |tree: &RangeSet| tree.0.as_ref().map_or(0, |it| it.count);
+        self.lowest = depth.min(lowest_before).min(lowest_after);
+        self.total = depth + after.total();
+        self.count = count(&before) + 1 + count(&after);
+        (self.before, self.after) = (before, after);
+    }
+}
+
+/// A borrowed [`KeyUpperBound`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum IntervalEnd<'a> {
+    Before(&'a Bytes),
+    Open,
 }
 
 #[cfg(test)]
@@ -97,90 +189,51 @@ mod tests {
 
     fn set_of(grants: &[KeyAndRangeEnd]) -> RangeSet {
         let mut set = RangeSet::default();
-        for grant in grants {
-            set.insert(grant.interval());
-        }
+        grants
+            .iter()
+            .for_each(|grant| set.add(&grant.interval(), 1));
         set
     }
 
-    fn assert_canonical(set: &RangeSet) {
-        let intervals: Vec<_> = set.intervals.iter().collect();
-        for (start, end) in &intervals {
-            assert!(end.is_above(&start.key), "empty interval in {set:?}");
-        }
-        for pair in intervals.windows(2) {
-            let next = &pair[1].0.key;
-            assert!(
-                !pair[0].1.reaches(next),
-                "adjacent intervals were not merged in {set:?}"
-            );
-        }
+    fn ranges() -> impl Strategy<Value = Vec<KeyAndRangeEnd>> {
+        proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..8)
+    }
+
+    fn height(set: &RangeSet) -> usize {
+        (set.0.as_ref()).map_or(0, |it| 1 + height(&it.before).max(height(&it.after)))
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(256))]
-
         #[test]
-        fn range_set_covers_a_range_only_if_no_key_of_the_range_is_missing(
-            grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
-        ) {
-            let set = set_of(&grants);
-            assert_canonical(&set);
-            let probes = sample_keys();
-            let granted: Vec<bool> =
-                probes.iter().map(|key| grants.iter().any(|grant| range_contains(grant, key))).collect();
-            for query in raw_ranges() {
-                let mut inside = probes.iter().zip(&granted).filter(|(key, _)| range_contains(&query, key)).peekable();
-                let expected = match inside.peek() {
-                    Some(_) => inside.all(|(_, granted)| *granted),
-                    None => grants.iter().any(|grant| range_contains(grant, &query.key)),
-                };
-                prop_assert_eq!(set.covers(&query.interval()), expected, "{:?} in {:?}", query, set);
+        fn interval_ends_at_the_first_missing_key(grants in ranges()) {
+            let (set, mut keys) = (set_of(&grants), sample_keys());
+            keys.sort();
+            let is_granted = |key: &Bytes| grants.iter().any(|grant| range_contains(grant, key));
+            for (at, key) in keys.iter().enumerate() {
+                let missing = keys[at..].iter().find(|it| !is_granted(it));
+                let expected = is_granted(key).then(|| missing.map_or(IntervalEnd::Open, IntervalEnd::Before));
+                prop_assert_eq!(set.end_of_interval_with(key), expected, "{:?}", key);
             }
         }
 
         #[test]
-        fn permission_range_set_is_independent_of_grant_order(
-            grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..8),
-        ) {
-            let mut reversed = grants.clone();
-            reversed.reverse();
-            prop_assert_eq!(set_of(&grants), set_of(&reversed));
+        fn set_depends_only_on_the_intervals_that_it_still_has(kept in ranges(), removed in ranges()) {
+            let mut set = set_of(&removed);
+            kept.iter().rev().for_each(|grant| set.add(&grant.interval(), 1));
+            let mut union = set_of(&kept);
+            union.add_all(&set_of(&removed), 1);
+            prop_assert_eq!(&set, &union);
+            removed.iter().for_each(|grant| set.add(&grant.interval(), -1));
+            union.add_all(&set_of(&removed), -1);
+            prop_assert_eq!([set, union], [set_of(&kept), set_of(&kept)]);
         }
     }
 
-    #[track_caller]
-    fn check(
-        grants: &[(&'static str, &'static str)],
-        query: (&'static str, &'static str),
-        covered: bool,
-    ) {
-        let raw = |(key, end): (&'static str, &'static str)| KeyAndRangeEnd {
-            key: key.into(),
-            range_end: end.into(),
-        };
-        let grants: Vec<KeyAndRangeEnd> = grants.iter().copied().map(raw).collect();
-        assert_eq!(set_of(&grants).covers(&raw(query).interval()), covered);
-    }
-
     #[test]
-    fn range_set_handles_keys_at_interval_boundaries_correctly() {
-        check(&[("a", "c")], ("a", ""), true);
-        check(&[("a", "c")], ("c", ""), false);
-        check(&[("a", "c")], ("b", "c"), true);
-        check(&[("a", "c")], ("b", "c\0"), false);
-        check(&[("a", "c"), ("c", "e")], ("a", "e"), true);
-        check(&[("a", "c"), ("c\0", "e")], ("a", "e"), false);
-        check(&[("a", "c"), ("c", ""), ("c\0", "e")], ("a", "e"), true);
-        check(&[("a", "b"), ("c", "d")], ("a", "d"), false);
-        check(&[("a", "")], ("a", "a\0"), true);
-        check(&[("a", "")], ("a", "\0"), false);
-        check(&[("a", "\0")], ("b", "\0"), true);
-        check(&[("b", "\0")], ("a", "\0"), false);
-        check(&[("\0", "\0")], ("\0", "\0"), true);
-        check(&[("a", "\0")], ("b", "a"), true);
-        check(&[("a", "c")], ("b", "b"), true);
-        check(&[("a", "c")], ("c", "a"), false);
-        check(&[], ("a", ""), false);
+    fn grants_in_the_order_of_their_keys_give_a_shallow_tree() {
+        let grant = |number| KeyAndRangeEnd::single(&format!("/t/{number:05}").into());
+        let set = set_of(&Vec::from_iter((0..5_000).map(grant)));
+        assert_eq!(set.boundary_count(), 10_000);
+        assert!(height(&set) < 45, "{}", height(&set));
     }
 }

@@ -61,6 +61,7 @@ impl AuthStore {
         if let Some(role) = MaintenanceRole::named(&name) {
             self.maintenance_roles.remove(role);
         }
+        self.permissions.clear_role(&name);
         for holder in self.permissions.holders(&name) {
             let mut user = self
                 .users
@@ -95,12 +96,7 @@ impl AuthStore {
         self.role(&name)?;
         self.bump_revision(effects);
         let range = deep_copy(&range);
-        let before = self.set_permission(&name, &range, Some(kind), effects);
-        match before {
-            // Only a change of kind can reduce access, so only that case needs a rebuild.
-            Some(before) if before != kind => self.rebuild_holders(&name),
-            Some(_) | None => self.permissions.grant(&name, &range, kind),
-        }
+        self.set_permission(&name, &range, Some(kind), effects);
         Ok(())
     }
 
@@ -121,7 +117,6 @@ impl AuthStore {
         }
         self.bump_revision(effects);
         self.set_permission(&name, range, None, effects);
-        self.rebuild_holders(&name);
         Ok(())
     }
 
@@ -149,29 +144,20 @@ impl AuthStore {
     }
 
     /// Sets the permission of an existing role on `range` to `kind`, or removes the permission if `kind` is `None`.
-    /// Returns the kind of access that the role had on that range before.
     fn set_permission(
         &mut self,
         name: &RoleName,
         range: &KeyAndRangeEnd,
         kind: Option<PermissionKind>,
         effects: &mut ApplyEffects,
-    ) -> Option<PermissionKind> {
+    ) {
         let role = self.roles.get_mut(name).expect("the role exists");
         let (before, rows) = role.set(name, range, kind);
         write_rows(rows, effects);
-        before
-    }
-
-    /// Rebuilds the cached permissions of every holder of `role`, after the role has lost a permission.
-    fn rebuild_holders(&mut self, role: &RoleName) {
-        for holder in self.permissions.holders(role) {
-            let user = self.users.get(&holder);
-            assert!(
-                user.is_some(),
-                "every user in the index from roles to their users exists"
-            );
-            self.permissions.set_user(&holder, user, user, &self.roles);
+        for (kind, times) in [(before, -1), (kind, 1)] {
+            if let Some(kind) = kind {
+                self.permissions.add_permission(name, (range, kind), times);
+            }
         }
     }
 }

@@ -111,6 +111,11 @@ pub(super) fn select(
     }
     let more = limit.is_some_and(|limit| kept.len() > limit);
     kept.truncate(limit.unwrap_or(usize::MAX));
+    values.count(
+        kept.iter()
+            .map(|it| size_of::<KeyValue>() + it.key.len())
+            .sum(),
+    )?;
     let to_key_value = |KeyMatchedByRange { key, meta, value }| match value {
         _ if range.keys_only => Ok(key_value(key, meta, Bytes::new())),
         Some(value) => Ok(key_value(key, meta, value)),

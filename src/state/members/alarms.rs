@@ -2,29 +2,11 @@
 //! nothing about alarms. etcd checks in the same order (`server/etcdserver/apply`).
 
 use crate::state::State;
-use crate::state::command::{Alarm, Op, Put, Txn, TxnOp};
+use crate::state::command::{Alarm, Op};
 use crate::state::outcome::ApplyError;
 use crate::state::v2;
 
 impl Op {
-    /// Whether the operation can make the store larger. This is true for a put, a lease grant, and a transaction that
-    /// contains a put. Deletions and revocations do not count, because they need extra space only temporarily.
-    pub fn grows(&self) -> bool {
-        if let Op::Txn(txn) = self {
-            return contains_put(txn);
-        }
-        matches!(self, Op::Put(_) | Op::LeaseGrant(_))
-    }
-
-    /// Returns an upper bound on the size in bytes of the keys and values that the operation adds to the store.
-    pub(crate) fn added_bytes(&self) -> usize {
-        if let Op::Txn(txn) = self {
-            return txn_added_bytes(txn);
-        }
-        let Op::Put(put) = self else { return 0 };
-        put_bytes(put)
-    }
-
     /// Whether the operation reads or writes client data.
     fn is_data(&self) -> bool {
         if let Op::V2(command) = self {
@@ -40,31 +22,6 @@ impl Op {
                 | Op::LeaseRevoke(_)
         )
     }
-}
-
-fn put_bytes(put: &Put) -> usize {
-    put.key.len() + put.value.len()
-}
-
-/// Returns the total size in bytes of the keys and values that `txn` puts. The success branch and the failure branch
-/// are summed separately, and the larger sum is returned.
-fn txn_added_bytes(txn: &Txn) -> usize {
-    let op_bytes = |op: &TxnOp| match op {
-        TxnOp::Put(put) => put_bytes(put),
-        TxnOp::Txn(inner) => txn_added_bytes(inner),
-        TxnOp::Range(_) | TxnOp::DeleteRange(_) => 0,
-    };
-    let branch_bytes = |ops: &[TxnOp]| ops.iter().map(op_bytes).sum::<usize>();
-    branch_bytes(&txn.success).max(branch_bytes(&txn.failure))
-}
-
-fn contains_put(txn: &Txn) -> bool {
-    let mut ops = txn.success.iter().chain(&txn.failure);
-    ops.any(|op| match op {
-        TxnOp::Put(_) => true,
-        TxnOp::Txn(inner) => contains_put(inner),
-        TxnOp::Range(_) | TxnOp::DeleteRange(_) => false,
-    })
 }
 
 impl State {

@@ -24,7 +24,7 @@ fn keys_of(range: &KeyAndRangeEnd, probes: &[Bytes]) -> SampleKeySet {
 /// `alice`, even if `holder` is a different user.
 fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     let user = UserRecord {
-        roles: roles.keys().cloned().collect::<BTreeSet<_>>(),
+        roles: roles.keys().cloned().collect(),
         ..UserRecord::default()
     };
     let mut users = BTreeMap::from([("alice".into(), UserRecord::default())]);

@@ -30,6 +30,7 @@ pub use error::*;
 pub use listing::V2KeyOrDirectoryListing;
 pub use path::{Path, V2KeyOrSubtree};
 pub use record::*;
+pub(in crate::state) use tree::NODE_BYTES;
 
 use auth::V2AuthStore;
 use history::V2EventHistory;
@@ -59,6 +60,11 @@ pub enum V2Response {
 }
 
 impl V2State {
+    /// Returns the size that the keys and directories count towards the quota.
+    pub(in crate::state) fn key_bytes(&self) -> usize {
+        self.tree.bytes
+    }
+
     /// Builds the v2 state from its stored form.
     pub(in crate::state) fn restore(image: PersistedV2StateRecords) -> V2State {
         let PersistedV2StateRecords {

@@ -13,6 +13,15 @@ pub(super) struct V2KeyTree {
     nodes: OrdMap<Path, V2TreeNode>,
     /// The nodes that have a TTL, ordered by expiry time.
     by_expiry: OrdSet<(i64, Path)>,
+    /// Sum of [`quota_bytes`] over the nodes.
+    pub(super) bytes: usize,
+}
+
+/// Size that a key or directory counts towards the quota, beside its path and value.
+pub(in crate::state) const NODE_BYTES: usize = 128;
+
+fn quota_bytes(path: &Path, node: &V2TreeNode) -> usize {
+    NODE_BYTES + path.as_bytes().len() + node.value().len()
 }
 
 /// A failed path lookup: the kind of error and the path at which it occurred.
@@ -82,11 +91,13 @@ impl V2KeyTree {
         if let Some(expiry) = node.expires {
             self.by_expiry.insert((expiry, path.clone()));
         }
+        self.bytes += quota_bytes(&path, &node);
         self.nodes.insert(path, node);
     }
 
     pub(super) fn remove(&mut self, path: &Path) {
         let node = self.nodes.remove(path);
+        self.bytes -= node.as_ref().map_or(0, |node| quota_bytes(path, node));
         if let Some(expiry) = node.and_then(|node| node.expires) {
             self.by_expiry.remove(&(expiry, path.clone()));
         }

@@ -383,6 +383,8 @@ impl<'t> TransactionTables<'t> {
         for chunk in writes.chunks(tuning::encoded_rows()) {
             self.put_versions(chunk)?;
         }
+        // A row lists all roles of its user, so only the last version is encoded.
+        let mut users = std::collections::BTreeMap::new();
         for write in writes {
             match write {
                 StoreWrite::Kv(..) => {} // Already stored by `put_versions`.
@@ -397,10 +399,7 @@ impl<'t> TransactionTables<'t> {
                         Ok(())
                     })?;
                 }
-                StoreWrite::User(name, user) => {
-                    let row = user.as_ref().map(record::encode_user);
-                    self.put_row(USERS, &name.as_str(), row)?;
-                }
+                StoreWrite::User(name, user) => drop(users.insert(name, user)),
                 StoreWrite::Role(name, permissions) => {
                     let row = permissions.as_deref().map(record::encode_role);
                     self.put_row(ROLES, &name.as_str(), row)?;
@@ -421,6 +420,13 @@ impl<'t> TransactionTables<'t> {
                     self.put_row(TOKENS, &&record::encode_token_key(key)[..], row)?;
                 }
             }
+        }
+        for (name, user) in users {
+            self.put_row(
+                USERS,
+                &name.as_str(),
+                user.as_ref().map(record::encode_user),
+            )?;
         }
         Ok(())
     }

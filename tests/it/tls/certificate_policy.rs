@@ -326,3 +326,18 @@ fn member_does_not_start_if_it_requires_certificates_and_has_no_listener_with_tl
         assert!(errors.contains(&reason), "{flags}: {errors}");
     }
 }
+
+#[test]
+fn member_with_more_authorities_than_a_handshake_can_name_serves_clients() {
+    let pki = pki();
+    let own = std::fs::read_to_string(pki.path("ca.crt")).unwrap();
+    let name = "x".repeat(60);
+    pki.openssl(&format!(
+        "req -x509 -key a.key -subj /CN={name} -out other.crt"
+    ));
+    let other = std::fs::read_to_string(pki.path("other.crt")).unwrap();
+    std::fs::write(pki.path("ca.crt"), other.repeat(1_500) + &own).unwrap();
+    let cluster = pki.start("a", &[]);
+    let url = format!("https://{}", cluster.members[0].address());
+    assert!(pki.is_served(&url, "b", &[]));
+}

@@ -37,32 +37,16 @@ fn v2_data_survives_restart_with_v2_api_disabled() {
     assert_eq!(get(&cluster, "a"), 200);
 }
 
-/// As in etcd, the storage quota (`--quota-backend-bytes`) limits only the keys of the v3 API.
 #[test]
-fn quota_does_not_apply_to_v2_keys() {
+fn v2_keys_share_the_quota_with_v3_keys() {
     let cluster = GatehouseCluster::start(1, &["--enable-v2", "--quota-backend-bytes=200000"]);
-    let address = cluster.members[0].address();
-    let value = "x".repeat(90_000);
-    for key in ["a", "b", "c"] {
-        let put = http_request(
-            &address,
-            &format!("PUT /v2/keys/{key}"),
-            &[FORM],
-            &format!("value={value}"),
-        );
-        assert_eq!(put.status, 201);
-    }
-    let written = block_on(async {
-        let client = GrpcTestClient::anonymous(&address);
-        let mut written = 0;
-        while client.set("foo", &value).await.is_ok() {
-            written += 1;
-        }
-        written
-    });
-    assert!((1..4).contains(&written), "{written}");
-    assert_eq!(
-        http_request(&address, "PUT /v2/keys/d", &[], "").status,
-        201
-    );
+    let (address, value) = (cluster.members[0].address(), "x".repeat(90_000));
+    let send = |line: &str, body: &str| http_request(&address, line, &[FORM], body).status;
+    let put = |key: &str| send(&format!("PUT /v2/keys/{key}"), &format!("value={value}"));
+    assert_eq!(["a", "b", "c"].map(put), [201, 201, 507]);
+    let refused = block_on(async { GrpcTestClient::anonymous(&address).set("foo", &value).await });
+    assert!(refused.unwrap_err().message().contains("space exceeded"));
+    assert_eq!(send("PUT /v2/keys/a", "refresh=true&ttl=600"), 200);
+    assert_eq!(send("DELETE /v2/keys/b", ""), 200);
+    assert_eq!(put("c"), 201);
 }

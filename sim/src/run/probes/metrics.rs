@@ -5,6 +5,7 @@
 
 use super::liveness::LivenessCheckTimeouts;
 use crate::run::context::RunContext;
+use gatehouse::config::Version;
 use gatehouse_clients::calls::fetch_metrics;
 use gatehouse_clients::environment::ClientEnvironment as _;
 use gatehouse_judge::record::{Event, HealthProbe, HistoryEventKind, Op, Outcome, Reply};
@@ -138,6 +139,19 @@ fn expected_gauges(context: &RunContext, member: u64) -> ExpectedValues {
     let bytes: usize = versions
         .map(|record| record.key.len() + record.value.len())
         .sum();
+    // `docs/running.md`: a lease, a v2 key and a v2 directory each count 128 bytes more.
+    let v2 = records
+        .v2
+        .nodes
+        .iter()
+        .map(|(path, node)| 128 + path.as_bytes().len() + node.value().len());
+    let others = 128 * records.leases.len() + v2.sum::<usize>();
+    let bytes = bytes
+        + if state.version() >= Version::V0_6 {
+            others
+        } else {
+            0
+        };
     let bytes_max = bytes + VERSION_OVERHEAD_BYTES_MAX * records.history.len();
     let peers = (1..=context.cluster.size())
         .filter(|peer| *peer != member && context.cluster.must_serve(*peer));

@@ -5,7 +5,7 @@ use super::json::json_line_response;
 use crate::api::http::response;
 use crate::api::service::error::ApiError;
 use crate::api::service::v2::V2Error;
-use crate::node::NodeError;
+use crate::node::{NodeError, ProposalRejection};
 use crate::state::v2::{AuthError, KeyError, KeyErrorKind, V2Rejection};
 use axum::response::Response;
 use http::{HeaderValue, StatusCode};
@@ -140,6 +140,12 @@ pub(super) fn auth_error_response(error: &V2Error) -> Response {
         }
         V2Error::Failed(ApiError::Node(NodeError::TooLarge)) => {
             error_message(StatusCode::BAD_REQUEST, "etcdserver: request is too large")
+        }
+        V2Error::Failed(ApiError::Node(NodeError::Hindered(ProposalRejection::NoSpace))) => {
+            error_message(
+                StatusCode::INSUFFICIENT_STORAGE,
+                "etcdserver: database space exceeded (--quota-backend-bytes)",
+            )
         }
         V2Error::Failed(ApiError::Node(NodeError::Hindered(_)))
         | V2Error::CredentialsKeptChanging => {

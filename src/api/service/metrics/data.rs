@@ -39,12 +39,12 @@ impl Api {
         );
         page.gauge(
             "gatehouse_quota_used_bytes",
-            "Size of all keys and values in the store, including old versions. The quota limits this size.",
+            "Size of all keys and values with their old versions, leases and v2 keys. The quota limits this size.",
             status.kv_bytes as f64,
         );
         page.gauge(
             "etcd_server_quota_backend_bytes",
-            "Storage quota in bytes. It limits the total size of all keys and values, including old versions.",
+            "Storage quota in bytes. It limits gatehouse_quota_used_bytes.",
             self.node.config().quota_bytes as f64,
         );
     }

@@ -367,7 +367,7 @@ impl Api {
         context.audit.proposing();
         let outcome = self
             .node
-            .propose_holding(Some(permits), proposal, context.deadline)
+            .propose_holding(Some(permits), &proposal, context.deadline)
             .await?;
         outcome.note_in(&context.audit);
         let done = match outcome.result? {

@@ -25,6 +25,10 @@ pub enum TlsSide {
     Client,
 }
 
+/// Size up to which a server sends the names of its CAs. TLS has room for 64 KiB, but Java's clients accept only a
+/// message of 32 KiB.
+const SUBJECTS_BYTES_MAX: usize = 30 << 10;
+
 /// Verifier for the certificate of the other side of a connection.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CertificateVerifier {
@@ -46,6 +50,15 @@ impl CertificateVerifier {
             let parsed = parsed
                 .map_err(|cause| format!("certificate {number}: {}", explain_rejection(cause)))?;
             subjects.push(DistinguishedName::in_sequence(parsed.subject));
+        }
+        // The names only help a client to choose its certificate. Without them, it may send any.
+        if subjects
+            .iter()
+            .map(|it| 2 + it.as_ref().len())
+            .sum::<usize>()
+            > SUBJECTS_BYTES_MAX
+        {
+            subjects.clear();
         }
         Ok(CertificateVerifier {
             authorities,

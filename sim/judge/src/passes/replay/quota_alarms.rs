@@ -28,9 +28,11 @@ pub(super) fn check(
             }
             outcome => outcome.is_none(),
         };
+        // The leader may reject a proposal for the quota before it appends it.
+        let is_in_log = call.proposed && pass.evidence.log.deciding_entry(call.number).is_some();
         call.member == member
             && call.sent < event
-            && !call.proposed
+            && !is_in_log
             && is_rejected
             && (adds_data(call.op) || call.op.place().is_some())
     };

@@ -1,0 +1,227 @@
+//! Tests of the quota under concurrent writes, and of the limits on responses.
+
+use super::health::metric;
+use super::test_cluster::{TestClient, error_code_and_text, simulate, simulate_configured};
+use futures_util::future::join_all;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::scale_limits;
+use pb::kv_client::KvClient;
+use pb::lease_client::LeaseClient;
+use pb::request_op::Request as TxnOp;
+use std::time::Duration;
+use tokio::time::sleep;
+use tonic::Status;
+
+const QUOTA: u64 = 20_000;
+const NO_SPACE: Option<(i32, &str)> = Some((8, "etcdserver: mvcc: database space exceeded"));
+
+async fn used_bytes() -> f64 {
+    sleep(Duration::from_secs(1)).await;
+    metric(0, "gatehouse_quota_used_bytes").await
+}
+
+#[test]
+fn concurrent_writes_at_all_members_stay_within_the_quota() {
+    for (seed, ignore_value) in [(1, false), (2, false), (3, true)] {
+        simulate_configured(
+            seed,
+            |config| config.quota_bytes = QUOTA,
+            move |cluster| async move {
+                let value = "v".repeat(1_000);
+                cluster.enable_auth().await.set("k", &value).await.unwrap();
+                let token = cluster.client(0).login("root", "rootpw").await.unwrap();
+                let put = pb::PutRequest {
+                    key: "k".into(),
+                    value: if ignore_value { String::new() } else { value }.into(),
+                    ignore_value,
+                    ..Default::default()
+                };
+                let puts = (0..60).map(async |number| {
+                    let client = cluster.client(number % 3).with("token", &token);
+                    client.kv().put(client.build_request(put.clone())).await
+                });
+                let results = join_all(puts).await;
+                let refused = results
+                    .iter()
+                    .filter(|it| error_code_and_text(it) == NO_SPACE)
+                    .count();
+                let stored = results.iter().flatten().count();
+                assert!(
+                    (17..=19).contains(&stored) && stored + refused == 60,
+                    "{stored} {refused}"
+                );
+                assert!(used_bytes().await < QUOTA as f64 + 1_100.0);
+                let root = cluster.client(0).with("token", &token);
+                assert_eq!(error_code_and_text(&root.set("k", "").await), NO_SPACE);
+            },
+        );
+    }
+}
+
+#[test]
+fn leases_count_towards_the_quota_and_can_be_revoked_at_it() {
+    simulate_configured(
+        1,
+        |config| config.quota_bytes = QUOTA,
+        |cluster| async move {
+            let root = cluster.enable_auth().await;
+            let before = used_bytes().await;
+            let leases = || LeaseClient::new(root.channel.clone());
+            let grant = async |id| {
+                leases()
+                    .lease_grant(root.build_request(pb::LeaseGrantRequest { id, ttl: 600 }))
+                    .await
+            };
+            let results = join_all((1..=400).map(grant)).await;
+            let granted = Vec::from_iter(results.iter().flatten().map(|it| it.get_ref().id));
+            assert!((156..=157).contains(&granted.len()), "{}", granted.len());
+            assert_eq!(error_code_and_text(&grant(999).await), NO_SPACE);
+            cluster.client(1).login("root", "rootpw").await.unwrap();
+            for id in granted {
+                leases()
+                    .lease_revoke(root.build_request(pb::LeaseRevokeRequest { id }))
+                    .await
+                    .unwrap();
+            }
+            assert!(used_bytes().await <= before);
+        },
+    );
+}
+
+impl TestClient {
+    fn kv(&self) -> KvClient<gatehouse::platform::Channel> {
+        KvClient::new(self.channel.clone())
+    }
+
+    /// Reads all keys `times` times in one transaction, after the operation `first`.
+    async fn read_all(
+        &self,
+        times: usize,
+        keys_only: bool,
+        first: Option<TxnOp>,
+    ) -> Result<(), Status> {
+        let range = pb::RangeRequest {
+            key: "a".into(),
+            range_end: "z".into(),
+            keys_only,
+            ..Default::default()
+        };
+        let ops = first
+            .into_iter()
+            .chain(vec![TxnOp::RequestRange(range); times]);
+        let success = ops.map(|op| pb::RequestOp { request: Some(op) }).collect();
+        let txn = pb::TxnRequest {
+            success,
+            ..Default::default()
+        };
+        self.kv().txn(self.build_request(txn)).await.map(drop)
+    }
+}
+
+/// With this divisor, one response may have 2.1 MB, all together 2.7 MB, and one over 67 kB is measured first.
+const DIVISOR: usize = 1_000;
+
+#[test]
+fn response_beyond_the_limit_is_refused_and_its_transaction_has_no_effect() {
+    simulate(1, None, |cluster| async move {
+        scale_limits(DIVISOR);
+        let root = cluster.enable_auth().await;
+        root.set(&"k".repeat(30_000), &"v".repeat(70_000))
+            .await
+            .unwrap();
+        let put = |key: &'static str| {
+            Some(TxnOp::RequestPut(pb::PutRequest {
+                key: key.into(),
+                ..Default::default()
+            }))
+        };
+        let too_large = Some((
+            8,
+            "etcdserver: the response would exceed the limit of 2 GiB; read fewer keys",
+        ));
+        for (times, keys_only, first, expected) in [
+            (21, false, None, None),
+            (22, false, None, too_large),
+            (71, true, None, None),
+            (72, true, None, too_large),
+            (21, false, put("z1"), None),
+            (22, false, put("z2"), too_large),
+        ] {
+            let result = root.read_all(times, keys_only, first).await;
+            assert_eq!(error_code_and_text(&result), expected, "{times}");
+        }
+        let keys = pb::RangeRequest {
+            key: "z".into(),
+            range_end: "zz".into(),
+            ..Default::default()
+        };
+        assert_eq!(
+            root.kv()
+                .range(root.build_request(keys))
+                .await
+                .unwrap()
+                .get_ref()
+                .count,
+            1
+        );
+        // A caller without the permission learns nothing about the size.
+        for first in [None, put("z3")] {
+            let denied = cluster.client(0).read_all(99, false, first).await;
+            assert_eq!(
+                error_code_and_text(&denied),
+                Some((3, "etcdserver: user name is empty"))
+            );
+        }
+    });
+}
+
+#[test]
+fn large_response_keeps_its_memory_until_its_client_has_read_it() {
+    simulate(1, None, |cluster| async move {
+        scale_limits(DIVISOR);
+        let root = cluster.enable_auth().await;
+        root.set("k", &"v".repeat(100_000)).await.unwrap();
+        // This client takes only the headers of its response.
+        let range = pb::RequestOp {
+            request: Some(TxnOp::RequestRange(pb::RangeRequest {
+                key: "k".into(),
+                ..Default::default()
+            })),
+        };
+        let txn = pb::TxnRequest {
+            success: vec![range; 21],
+            ..Default::default()
+        };
+        let mut grpc = tonic::client::Grpc::new(root.channel.clone());
+        grpc.ready().await.unwrap();
+        let (path, codec) = (
+            "/etcdserverpb.KV/Txn".parse().unwrap(),
+            tonic_prost::ProstCodec::<_, pb::TxnResponse>::default(),
+        );
+        let mut unread = grpc
+            .server_streaming(root.build_request(txn), path, codec)
+            .await
+            .unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let token = cluster.client(0).login("root", "rootpw").await.unwrap();
+        let other = cluster.client(0).with("token", &token);
+        let refused = other.read_all(10, false, None).await;
+        assert_eq!(
+            error_code_and_text(&refused),
+            Some((2, "etcdserver: too many requests"))
+        );
+        assert_eq!(
+            unread
+                .get_mut()
+                .message()
+                .await
+                .unwrap()
+                .unwrap()
+                .responses
+                .len(),
+            21
+        );
+        sleep(Duration::from_secs(1)).await;
+        other.read_all(21, false, None).await.unwrap();
+    });
+}

@@ -1,0 +1,120 @@
+//! The space that counts towards the quota, and how much of it an operation needs.
+
+use super::command::{Op, Put, Txn, TxnOp};
+use super::{State, Version, v2};
+
+/// Size that a lease counts.
+const LEASE_BYTES: usize = 128;
+
+/// Upper bound on what the store adds to the key and value of a version.
+const VERSION_OVERHEAD_BYTES: usize = 64;
+
+/// The space that an operation needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Growth {
+    /// Size of the keys and values in the request. The quota must have room for them.
+    pub(crate) bytes: usize,
+    /// Upper bound on what the operation adds besides.
+    overhead: usize,
+    /// Number of puts that store the previous value again.
+    copied_values: usize,
+}
+
+impl Growth {
+    /// Returns an upper bound on the added space, if no value is larger than `value_bytes_max`.
+    pub(crate) fn bytes_max(self, value_bytes_max: usize) -> usize {
+        let copied = self.copied_values.saturating_mul(value_bytes_max);
+        copied.saturating_add(self.bytes + self.overhead)
+    }
+
+    fn combine(self, other: Growth, combine: fn(usize, usize) -> usize) -> Growth {
+        Growth {
+            bytes: combine(self.bytes, other.bytes),
+            overhead: combine(self.overhead, other.overhead),
+            copied_values: combine(self.copied_values, other.copied_values),
+        }
+    }
+
+    fn of_put(put: &Put) -> Growth {
+        Growth {
+            bytes: put.key.len() + put.value.len(),
+            overhead: VERSION_OVERHEAD_BYTES,
+            copied_values: put.ignore_value.into(),
+        }
+    }
+
+    /// Returns the larger need of the two branches, or `None` if neither has a put.
+    fn of_txn(txn: &Txn) -> Option<Growth> {
+        let of_op = |op: &TxnOp| match op {
+            TxnOp::Put(put) => Some(Growth::of_put(put)),
+            TxnOp::Txn(nested) => Growth::of_txn(nested),
+            TxnOp::Range(_) | TxnOp::DeleteRange(_) => None,
+        };
+        let of_branch = |ops: &Vec<TxnOp>| {
+            ops.iter()
+                .filter_map(of_op)
+                .reduce(|a, b| a.combine(b, usize::saturating_add))
+        };
+        let branches = [&txn.success, &txn.failure]
+            .into_iter()
+            .filter_map(of_branch);
+        branches.reduce(|a, b| a.combine(b, usize::max))
+    }
+
+    fn of_v2(write: &v2::KeyWrite) -> Option<Growth> {
+        let path = write.path.as_bytes();
+        // The write may create each of its directories, and a POST adds a name.
+        let nodes = 1 + path.iter().filter(|byte| **byte == b'/').count();
+        (write.method != v2::V2WriteMethod::Delete && !write.refresh).then_some(Growth {
+            bytes: path.len() + write.value.len(),
+            overhead: nodes * (path.len() + 2 * v2::NODE_BYTES),
+            copied_values: 0,
+        })
+    }
+}
+
+impl Op {
+    /// Returns the space for a put, a transaction that contains a put, a lease grant or a v2 write. Deletions and
+    /// revocations need none, because they take extra space only until the next compaction.
+    pub(crate) fn growth(&self) -> Option<Growth> {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "few operations add data")]
+        match self {
+            Op::Put(put) => Some(Growth::of_put(put)),
+            Op::Txn(txn) => Growth::of_txn(txn),
+            Op::LeaseGrant(_) => Some(Growth {
+                overhead: LEASE_BYTES,
+                ..Growth::default()
+            }),
+            Op::V2(command) => match &command.op {
+                v2::Op::Write(write) => Growth::of_v2(write),
+                v2::Op::Expire(_) | v2::Op::Change(_) | v2::Op::Store(_) => None,
+            },
+            _ => None,
+        }
+    }
+
+    /// Whether the alarm NOSPACE stops the operation. It does not concern the v2 API.
+    pub fn grows(&self) -> bool {
+        !matches!(self, Op::V2(_)) && self.growth().is_some()
+    }
+
+    /// Returns an upper bound on the size of the keys and values in the request that reach the store.
+    pub(crate) fn added_bytes(&self) -> usize {
+        self.growth().map_or(0, |growth| growth.bytes)
+    }
+}
+
+impl State {
+    /// Whether leases and v2 keys count towards the quota, and the leader enforces it.
+    pub(crate) fn has_strict_quota(&self) -> bool {
+        self.version >= Version::V0_6
+    }
+
+    /// Returns the space that counts towards the quota beside the versions of keys.
+    pub(crate) fn other_quota_bytes(&self) -> usize {
+        match self.has_strict_quota() {
+            true => self.kv.leases.count() * LEASE_BYTES + self.v2().key_bytes(),
+            false => 0,
+        }
+    }
+}
