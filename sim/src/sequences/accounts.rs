@@ -1,4 +1,4 @@
-//! The last part of the sequence of an election: an operator repairs the user and the role `root` while authentication
+//! The second part of the sequence of an election: an operator repairs the user and the role `root` while authentication
 //! is off, on a disk so slow that several changes wait for the same sync.
 
 use super::checked::{Checked, dump, expect, expect_errors};

@@ -23,6 +23,7 @@ mod learners;
 mod limits;
 mod peers;
 mod random;
+mod reconnections;
 mod recoveries;
 mod restarts;
 mod slow_watches;
@@ -109,5 +110,6 @@ async fn peer_sequence(cluster: &mut SequenceCluster, rng: &mut Rng, log: &Captu
 
 async fn election_sequence(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     elections::run(cluster, rng).await?;
-    accounts::run(cluster, rng).await
+    accounts::run(cluster, rng).await?;
+    reconnections::run(cluster, rng).await
 }
