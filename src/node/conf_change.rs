@@ -22,7 +22,8 @@ pub enum ProposalRejection {
     /// The proposal needs a recent Gatehouse version, but some members still run an older one.
     #[error("not capable until every member runs the newest version")]
     OlderMembers,
-    /// The write would reach the leader's quota. Only sent from cluster version 0.6 on.
+    /// The write would reach the leader's quota. Release 0.8 takes it for a dropped proposal, and repeats that
+    /// until its deadline.
     #[error("database space exceeded")]
     NoSpace,
 }

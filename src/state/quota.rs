@@ -18,6 +18,7 @@ pub(crate) struct Growth {
     overhead: usize,
     /// Number of puts that store the previous value again.
     copied_values: usize,
+    pub(crate) is_v2: bool,
 }
 
 impl Growth {
@@ -32,6 +33,7 @@ impl Growth {
             bytes: combine(self.bytes, other.bytes),
             overhead: combine(self.overhead, other.overhead),
             copied_values: combine(self.copied_values, other.copied_values),
+            is_v2: false,
         }
     }
 
@@ -40,6 +42,7 @@ impl Growth {
             bytes: put.key.len() + put.value.len(),
             overhead: VERSION_OVERHEAD_BYTES,
             copied_values: put.ignore_value.into(),
+            is_v2: false,
         }
     }
 
@@ -69,6 +72,7 @@ impl Growth {
             bytes: path.len() + write.value.len(),
             overhead: nodes * (path.len() + 2 * v2::NODE_BYTES),
             copied_values: 0,
+            is_v2: true,
         })
     }
 }
@@ -105,14 +109,14 @@ impl Op {
 }
 
 impl State {
-    /// Whether leases and v2 keys count towards the quota, and the leader enforces it.
-    pub(crate) fn has_strict_quota(&self) -> bool {
+    /// Whether leases and v2 keys count towards the quota.
+    pub(crate) fn counts_all_data(&self) -> bool {
         self.version >= Version::V0_6
     }
 
     /// Returns the space that counts towards the quota beside the versions of keys.
     pub(crate) fn other_quota_bytes(&self) -> usize {
-        match self.has_strict_quota() {
+        match self.counts_all_data() {
             true => self.kv.leases.count() * LEASE_BYTES + self.v2().key_bytes(),
             false => 0,
         }

@@ -50,12 +50,12 @@ pub(super) fn summary_events(
     let faults = data
         .faults
         .iter()
-        .filter(|HtmlReportFault(at, _, subject)| {
+        .filter(|HtmlReportFault(at, what, subject)| {
             *at <= last
                 && match subject {
                     FaultSubject::Members(members) => member.is_none_or(|it| members.contains(it)),
                     FaultSubject::EmptyStart => false,
-                    FaultSubject::Failure => true,
+                    FaultSubject::Failure => member.is_none() || *what == verdict.sentence,
                 }
         });
     let mut faults = faults.rev().map(|HtmlReportFault(at, what, _)| {

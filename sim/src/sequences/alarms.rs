@@ -102,7 +102,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         let listed = listed.iter().map(|it| (it.member_id, it.alarm()));
         expect("the list of alarms", &listed.collect(), &it.alarms)?;
     }
-    if !is_old_cluster && it.alarms.is_empty() {
+    if it.alarms.is_empty() {
         it.fill_at_once(cluster).await?;
     }
     learners::run(cluster, &it.root, rng).await?;

@@ -17,7 +17,7 @@ impl EventLoop {
         growth: Growth,
         index: u64,
     ) -> Option<ProposalAppendOutcome> {
-        if !self.applier.state.has_strict_quota() {
+        if growth.is_v2 && !self.applier.state.counts_all_data() {
             return None;
         }
         let (meta, term) = (self.applier.state.meta(), self.raft.raft.term);

@@ -60,7 +60,7 @@ pub fn select_bugs(name: &str) -> Result<Vec<Bug>, String> {
     match absent_bugs().find(|absent| selects(name, absent)) {
         Some(absent) => Err(format!(
             "this build does not contain the planted bug \"{absent}\"; in a checkout, `cargo mutate sim` builds a \
-             simulator with all of them, and takes the same arguments, as in `cargo mutate sim bugs {name}`"
+             simulator with all of them, as in `cargo mutate sim bugs {name}`"
         )),
         None => Ok(bugs),
     }

@@ -117,6 +117,10 @@ pub struct Header {
     /// not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_hash: Option<String>,
+    /// Whether the file has format version 1. Some operations had other names then, so an unchanged plan may have another
+    /// hash now.
+    #[serde(skip)]
+    pub was_upgraded: bool,
     /// Number of members. They are numbered from 1.
     pub members: u64,
     /// Settings for simple tokens: how long a token lives, and how many tokens may exist.

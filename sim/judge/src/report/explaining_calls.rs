@@ -31,7 +31,8 @@ pub(super) fn add(finding: &mut Verdict, history: &History, calls: &BTreeMap<u64
         Some(first) => changes.find(|it| it.number > first),
         None => changes.find(|change| property.is_some_and(|it| can_explain(change, blamed, it))),
     };
-    let causes = change.into_iter().chain(active_alarm(calls, blamed));
+    let alarm = active_alarm(calls, blamed).filter(|_| property != Some(Property::P24));
+    let causes = change.into_iter().chain(alarm);
     subjects.related_calls.extend(causes.map(|it| it.number));
 }
 
@@ -54,7 +55,8 @@ fn active_alarm<'c, 'h>(
             _ => it.error() == Some(Refusal::NoSpace),
         });
     let first = evidence.min_by_key(|it| (it.is_refused(), it.number));
-    first.filter(|_| may_write(call.op) && !is_auth_change(call.op))
+    let is_affected = !call.is_refused() || call.error() == Some(Refusal::NoSpace);
+    first.filter(|_| is_affected && may_write(call.op) && !is_auth_change(call.op))
 }
 
 /// Returns the user as whom `call` was made, or as whom it logs in.

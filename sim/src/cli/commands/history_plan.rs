@@ -14,6 +14,7 @@ use gatehouse_sim::plan::{self, Plan, scenarios};
 use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, plan_hash};
 use gatehouse_sim::run_name::{SimulationRunId, generated};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 pub(super) enum StoredPlan {
@@ -26,9 +27,21 @@ pub(super) enum StoredPlan {
 /// Returns the plan of the history in `file`. Without a hash in `header`, the plan beside the file is trusted, and
 /// then the name.
 pub(super) fn find_plan(file: &Path, header: &Header) -> Option<StoredPlan> {
+    find_plan_with_hash(file, header, header.plan_hash.as_deref()).or_else(|| {
+        let plan = (header.was_upgraded).then(|| find_plan_with_hash(file, header, None))??;
+        let _ = writeln!(
+            std::io::stderr(),
+            "warning: {}: an earlier release wrote it, and its plan may have changed",
+            file.display()
+        );
+        Some(plan)
+    })
+}
+
+fn find_plan_with_hash(file: &Path, header: &Header, hash: Option<&str>) -> Option<StoredPlan> {
     let beside = file.with_extension("toml");
     let hash_beside = || Some(plan_hash(&plan::read(&beside).ok()?));
-    let hash = header.plan_hash.clone().or_else(hash_beside);
+    let hash = hash.map(str::to_owned).or_else(hash_beside);
     let has_hash = |plan: &Plan| hash.as_ref().is_none_or(|hash| *hash == plan_hash(plan));
     let matches = |mut plan: Plan| {
         if header.etcd.is_some() && !has_hash(&plan) {

@@ -329,6 +329,7 @@ fn saved_history_loads_unchanged() {
         compares_at_start: true,
         general: true,
         plan_hash: Some("00ff".into()),
+        was_upgraded: false,
         versions: vec!["0.2.0".to_owned()],
         rules: Some(crate::record::RuleSet::Etcd),
         etcd: Some(crate::record::SimulatedEtcd::new(

@@ -11,14 +11,11 @@ use std::mem::take;
 
 pub(super) fn from_version_1(history: &mut History) {
     history.header.version = FORMAT_VERSION;
+    history.header.was_upgraded = true;
     let mut ops = BTreeMap::new();
     for event in &mut history.events {
         match &mut event.what {
             HistoryEventKind::Invoke { call, op, .. } => {
-                // The hash covers the former names of these operations, so no plan has it now.
-                if op.has_options() || matches!(**op, Op::Watch(_) | Op::V2 { .. }) {
-                    history.header.plan_hash = None;
-                }
                 ops.insert(*call, &**op);
             }
             HistoryEventKind::Return {
@@ -91,6 +88,8 @@ mod tests {
     #[test]
     fn calls_of_version_1_get_their_current_form() {
         let history = load(FILE);
+        // Some rules apply only to histories with a hash.
+        assert_eq!(history.header.plan_hash.as_deref(), Some("00"));
         let calls = calls::read(&history);
         let names = Vec::from_iter(calls.values().map(|it| words::op_name(it.op)));
         assert_eq!(
