@@ -103,6 +103,8 @@ pub(super) struct PendingGrowth {
     /// The index of each entry, and an upper bound on its size.
     pub(super) entries: std::collections::VecDeque<(u64, u64)>,
     pub(super) bytes: u64,
+    /// Size of the largest of these entries, whose value a later one may copy.
+    pub(super) largest: usize,
 }
 
 /// What the leader checks before it appends a command.

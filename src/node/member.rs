@@ -214,7 +214,6 @@ impl RunningMember {
             ticks_since_removal: 0,
             deferred: DeferredEventLoopWork::default(),
             quota_bytes: config.quota_bytes,
-            max_request_bytes: config.max_request_bytes,
         };
         let peers = PeerService::new(&config, views.clone(), &common, events.clone(), log);
         let startup =

@@ -7,6 +7,7 @@ use super::auth_requirement::RpcAuthorisationRequirement;
 use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
 use super::effects::ApplyEffects;
 use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
+use super::response_size::RESPONSE_BYTES_MAX;
 use super::{
     KvReadRejectionOrFailure, KvValueReadError, KvValueSource, State, Version, digest, kv, v2,
 };
@@ -18,6 +19,18 @@ pub(crate) enum ResponseUse {
     Awaited,
     /// A transaction's result lacks the keys that it has read. Together, they can be many times as large as the store.
     Unused,
+}
+
+impl ResponseUse {
+    /// Returns the size of the keys and values that the result of a transaction may keep.
+    fn room(self) -> usize {
+        match self {
+            // The simulator needs the keys, because it computes every member's digest a second time.
+            _ if cfg!(simulated) => usize::MAX,
+            ResponseUse::Awaited => RESPONSE_BYTES_MAX,
+            ResponseUse::Unused => 0,
+        }
+    }
 }
 
 impl State {
@@ -90,6 +103,19 @@ impl State {
         Ok(applied)
     }
 
+    fn authorise_entry(&self, caller: &Caller, op: &Op) -> Result<(), ApplyError> {
+        if !planted_checks_early(op) {
+            self.permit(caller, op)?;
+        }
+        if planted(Bug::StaleStampRefused)
+            && writes_keys(op)
+            && (1..self.auth_revision()).contains(&caller.auth_revision)
+        {
+            return Err(ApplyError::AuthOldRevision);
+        }
+        Ok(())
+    }
+
     /// Checks the caller's permission, and executes the command.
     fn execute(
         &mut self,
@@ -110,15 +136,7 @@ impl State {
         let is_upgrade = matches!(op, Op::ClusterVersion(version) if version >= Version::V0_6);
         self.history.apply(request_id, is_upgrade);
         // Check permissions before the operation's own validation.
-        if !planted_checks_early(&op) {
-            self.permit(&caller, &op)?;
-        }
-        if planted(Bug::StaleStampRefused)
-            && writes_keys(&op)
-            && (1..self.auth_revision()).contains(&caller.auth_revision)
-        {
-            return Err(ApplyError::AuthOldRevision.into());
-        }
+        self.authorise_entry(&caller, &op)?;
         self.check_alarms(&op)?;
         let auth = &mut self.auth;
         match op {
@@ -131,8 +149,8 @@ impl State {
                 return Ok(ApplyResponse::DeleteRange(deleted));
             }
             Op::Txn(txn) => {
-                let unanswered = (response == ResponseUse::Unused).then(|| (index, self.meta()));
-                let done = kv::write_txn(&mut self.kv, txn, unanswered, values, effects)?;
+                let (position, room) = ((index, self.meta()), response.room());
+                let done = kv::write_txn(&mut self.kv, txn, position, room, values, effects)?;
                 return Ok(ApplyResponse::Txn(done));
             }
             Op::Compact(revision) => kv::compact(&mut self.kv, revision, self.version, effects)?,

@@ -24,7 +24,7 @@ const NESTED_TXN_TAG: u8 = 3;
 /// hold the previous digest. `txn` is given if the entry's response has been hashed already.
 pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry, txn: Option<TxnDigest>) -> u64 {
     let is_hashed = txn.is_some();
-    let mut fingerprint = txn.map_or_else(StateHasher::default, |txn| *txn.0);
+    let mut fingerprint = txn.map_or_else(StateHasher::default, |txn| *txn.hasher);
     if !is_hashed {
         fingerprint.position(meta, applied.index);
         fingerprint.result(&applied.result);
@@ -38,37 +38,48 @@ pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry, txn: Option<Txn
 
 /// The digest of a transaction that is being executed. It hashes the response one operation at a time, with the same
 /// result as for the whole response, so that a member need not hold all reads in memory.
-pub(super) struct TxnDigest(Box<StateHasher>);
+pub(super) struct TxnDigest {
+    hasher: Box<StateHasher>,
+    /// Size of the further keys and values that the response may keep.
+    room: usize,
+}
 
 impl TxnDigest {
     /// `meta` is the metadata for [`of_entry`], and `index` the index of the entry.
-    pub(super) fn begin(meta: &StateMeta, index: u64) -> TxnDigest {
+    pub(super) fn begin(meta: &StateMeta, index: u64, room: usize) -> TxnDigest {
         let mut fingerprint = Box::<StateHasher>::default();
         fingerprint.position(meta, index);
         fingerprint.tag(SUCCESS_TAG);
         fingerprint.tag(TXN_TAG);
-        TxnDigest(fingerprint)
+        TxnDigest {
+            hasher: fingerprint,
+            room,
+        }
     }
 
     /// Hashes the start of a transaction's response. Its `operations` must follow.
     pub(super) fn branch(&mut self, succeeded: bool, operations: usize) {
-        self.0.flag(succeeded);
-        self.0.length(operations);
+        self.hasher.flag(succeeded);
+        self.hasher.length(operations);
     }
 
     /// Hashes that the next operation is a nested transaction. Its [`TxnDigest::branch`] must follow.
     pub(super) fn nested(&mut self) {
-        self.0.tag(NESTED_TXN_TAG);
+        self.hasher.tag(NESTED_TXN_TAG);
     }
 
-    /// Hashes `response`, and drops the keys that it has read.
+    /// Hashes `response`. If it is a read without room, its keys are replaced by `more`, which no real response has alone.
     pub(super) fn operation(&mut self, response: &mut TxnOpResponse) {
-        self.0.txn_operation(response);
-        // The simulator needs the keys, because it computes every member's digest a second time.
-        if let TxnOpResponse::Range(found) = response
-            && !cfg!(simulated)
-        {
-            found.kvs = Vec::new();
+        self.hasher.txn_operation(response);
+        if let TxnOpResponse::Range(found) = response {
+            let sizes = found
+                .kvs
+                .iter()
+                .map(|it| size_of_val(it) + it.key.len() + it.value.len());
+            match self.room.checked_sub(sizes.sum()) {
+                Some(room) => self.room = room,
+                None => (self.room, found.kvs, found.more) = (0, Vec::new(), true),
+            }
         }
     }
 }

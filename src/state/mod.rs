@@ -58,7 +58,7 @@ pub use outcome::*;
 pub use password::PasswordHash;
 pub(crate) use quota::Growth;
 pub use record::*;
-pub(crate) use response_size::{MeteredValues, ReturnedReads};
+pub(crate) use response_size::{MeteredValues, RESPONSE_BYTES_MAX, ReturnedReads};
 pub(crate) use revision_skip::{SKIP_MIN, is_skip_end, revision_floor};
 pub use values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 pub use version::{ParseVersionError, Version};

@@ -1,7 +1,7 @@
 //! The space that counts towards the quota, and how much of it an operation needs.
 
-use super::command::{Op, Put, Txn, TxnOp};
-use super::{State, Version, v2};
+use super::command::{Caller, Op, Put, Txn, TxnOp};
+use super::{KvValueSource, State, Version, v2};
 
 /// Size that a lease counts.
 const LEASE_BYTES: usize = 128;
@@ -16,13 +16,16 @@ pub(crate) struct Growth {
     pub(crate) bytes: usize,
     /// Upper bound on what the operation adds besides.
     overhead: usize,
-    /// Number of puts that store the previous value again.
-    copied_values: usize,
+    /// Number of puts that store the previous value again. Only [`State::growth_with_copies`] knows its size.
+    pub(crate) copied_values: usize,
     pub(crate) is_v2: bool,
 }
 
+/// Returns the size of the value that a put stores again.
+type CopySize<'a> = &'a dyn Fn(&Put) -> usize;
+
 impl Growth {
-    /// Returns an upper bound on the added space, if no value is larger than `value_bytes_max`.
+    /// Returns an upper bound on the added space, if no copied value grows beyond `value_bytes_max` first.
     pub(crate) fn bytes_max(self, value_bytes_max: usize) -> usize {
         let copied = self.copied_values.saturating_mul(value_bytes_max);
         copied.saturating_add(self.bytes + self.overhead)
@@ -37,9 +40,14 @@ impl Growth {
         }
     }
 
-    fn of_put(put: &Put) -> Growth {
+    fn of_put(put: &Put, copy_bytes: CopySize<'_>) -> Growth {
         Growth {
-            bytes: put.key.len() + put.value.len(),
+            bytes: put.key.len()
+                + if put.ignore_value {
+                    copy_bytes(put)
+                } else {
+                    put.value.len()
+                },
             overhead: VERSION_OVERHEAD_BYTES,
             copied_values: put.ignore_value.into(),
             is_v2: false,
@@ -47,10 +55,10 @@ impl Growth {
     }
 
     /// Returns the larger need of the two branches, or `None` if neither has a put.
-    fn of_txn(txn: &Txn) -> Option<Growth> {
+    fn of_txn(txn: &Txn, copy_bytes: CopySize<'_>) -> Option<Growth> {
         let of_op = |op: &TxnOp| match op {
-            TxnOp::Put(put) => Some(Growth::of_put(put)),
-            TxnOp::Txn(nested) => Growth::of_txn(nested),
+            TxnOp::Put(put) => Some(Growth::of_put(put, copy_bytes)),
+            TxnOp::Txn(nested) => Growth::of_txn(nested, copy_bytes),
             TxnOp::Range(_) | TxnOp::DeleteRange(_) => None,
         };
         let of_branch = |ops: &Vec<TxnOp>| {
@@ -68,9 +76,10 @@ impl Growth {
         let path = write.path.as_bytes();
         // The write may create each of its directories, and a POST adds a name.
         let nodes = 1 + path.iter().filter(|byte| **byte == b'/').count();
-        (write.method != v2::V2WriteMethod::Delete && !write.refresh).then_some(Growth {
-            bytes: path.len() + write.value.len(),
-            overhead: nodes * (path.len() + 2 * v2::NODE_BYTES),
+        let is_renewal = write.refresh && write.action() != v2::V2EventAction::Create;
+        (write.method != v2::V2WriteMethod::Delete && !is_renewal).then_some(Growth {
+            bytes: nodes * (path.len() + v2::NODE_BYTES) + write.value.len(),
+            overhead: 0,
             copied_values: 0,
             is_v2: true,
         })
@@ -81,10 +90,14 @@ impl Op {
     /// Returns the space for a put, a transaction that contains a put, a lease grant or a v2 write. Deletions and
     /// revocations need none, because they take extra space only until the next compaction.
     pub(crate) fn growth(&self) -> Option<Growth> {
+        self.growth_with(&|_| 0)
+    }
+
+    fn growth_with(&self, copy_bytes: CopySize<'_>) -> Option<Growth> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "few operations add data")]
         match self {
-            Op::Put(put) => Some(Growth::of_put(put)),
-            Op::Txn(txn) => Growth::of_txn(txn),
+            Op::Put(put) => Some(Growth::of_put(put, copy_bytes)),
+            Op::Txn(txn) => Growth::of_txn(txn, copy_bytes),
             Op::LeaseGrant(_) => Some(Growth {
                 overhead: LEASE_BYTES,
                 ..Growth::default()
@@ -109,6 +122,25 @@ impl Op {
 }
 
 impl State {
+    /// Returns the growth of `op` with the values that it would store again. These count only if `caller` may make it.
+    pub(crate) fn growth_with_copies(
+        &self,
+        caller: &Caller,
+        op: &Op,
+        values: &dyn KvValueSource,
+    ) -> Option<Growth> {
+        let growth = op.growth()?;
+        if growth.copied_values == 0 || self.permit(caller, op).is_err() {
+            return Some(Growth {
+                copied_values: 0,
+                ..growth
+            });
+        }
+        // A failed read stops the member.
+        let value_of = |put: &Put| values.value(self.kv.newest(&put.key)?.at).ok();
+        op.growth_with(&|put| value_of(put).map_or(0, |value| value.len()))
+    }
+
     /// Whether leases and v2 keys count towards the quota.
     pub(crate) fn counts_all_data(&self) -> bool {
         self.version >= Version::V0_6

@@ -1,11 +1,15 @@
 //! Measures the keys and values that a request reads, so that a member can refuse a response before it builds it.
 
 use super::command::{DeleteRange, KeyAndRangeEnd, Op, Put, Range, TxnOp};
+use super::outcome::{TxnOpResponse, TxnResponse};
 use super::record::KvRevision;
 use super::values::{KvValueReadError, KvValueSource};
 use super::{State, kv};
 use bytes::Bytes;
 use std::cell::Cell;
+
+/// Size of the keys and values in one response. A gRPC message cannot be larger.
+pub(crate) const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// A source of values that fails once a read has loaded more than a limit.
 pub(crate) struct MeteredValues<'a> {
@@ -56,15 +60,12 @@ impl KvValueSource for MeteredValues<'_> {
 pub(crate) struct ReturnedReads {
     /// For a transaction, one list for each branch. Both branches of a nested transaction count.
     branches: [Vec<Range>; 2],
-    /// Size of the request's own puts, which each read may see.
-    written_bytes: usize,
 }
 
 impl ReturnedReads {
     pub(crate) fn of_range(range: &Range) -> ReturnedReads {
         ReturnedReads {
             branches: [vec![range.clone()], Vec::new()],
-            written_bytes: 0,
         }
     }
 
@@ -76,20 +77,18 @@ impl ReturnedReads {
         };
         ReturnedReads {
             branches: branches.map(list),
-            written_bytes: 0,
         }
     }
 
     /// Returns `None` if the response to the write `op` has no keys.
     pub(crate) fn of_write(op: &Op) -> Option<ReturnedReads> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "the size decides no entry")]
-        let mut reads = match op {
+        let reads = match op {
             Op::Put(put) => ReturnedReads::of_range(&previous_of_put(put)?),
             Op::DeleteRange(delete) => ReturnedReads::of_range(&previous_of_deletion(delete)?),
             Op::Txn(txn) => ReturnedReads::of_branches([&txn.success, &txn.failure]),
             _ => return None,
         };
-        reads.written_bytes = op.added_bytes();
         Some(reads).filter(|it| it.ranges().next().is_some())
     }
 
@@ -128,6 +127,17 @@ fn read_of(range: KeyAndRangeEnd) -> Range {
     }
 }
 
+impl TxnResponse {
+    /// Whether reads were dropped at apply, because the keys had grown beyond the limit since they were measured.
+    pub(crate) fn lacks_reads(&self) -> bool {
+        self.responses.iter().any(|response| match response {
+            TxnOpResponse::Range(found) => found.more && found.kvs.is_empty(),
+            TxnOpResponse::Txn(nested) => nested.lacks_reads(),
+            TxnOpResponse::Put(_) | TxnOpResponse::DeleteRange(_) => false,
+        })
+    }
+}
+
 impl State {
     /// Returns the size of the larger branch of `reads`, or `None` if it exceeds `limit`. Needs memory only for the keys
     /// of one read.
@@ -143,12 +153,61 @@ impl State {
                 ..MeteredValues::new(values, limit)
             };
             for range in branch {
-                // The request itself reports any other error.
-                drop(kv::read_range(&self.kv, range, &meter));
-                meter.count(reads.written_bytes).ok()?;
+                // A future revision may exist when a write is applied. The request itself reports any error.
+                let revision = range.revision.min(self.kv.revision);
+                drop(kv::read_range(
+                    &self.kv,
+                    &Range {
+                        revision,
+                        ..range.clone()
+                    },
+                    &meter,
+                ));
+                meter.bytes()?;
             }
             meter.bytes()
         };
         Some(measure(&reads.branches[0])?.max(measure(&reads.branches[1])?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::digest::TxnDigest;
+    use super::super::{KeyValue, RangeResult, StateMeta};
+    use super::*;
+
+    #[test]
+    fn reads_beyond_the_room_of_a_response_are_dropped_at_apply() {
+        let mut digest = TxnDigest::begin(&StateMeta::default(), 1, 2_500);
+        let lacks_read = |value_bytes: usize| {
+            let kv = KeyValue {
+                key: "k".into(),
+                value: vec![0; value_bytes].into(),
+                create_revision: 1,
+                mod_revision: 1,
+                version: 1,
+                lease: 0,
+            };
+            let mut read = TxnOpResponse::Range(RangeResult {
+                kvs: vec![kv],
+                more: false,
+                count: 1,
+            });
+            digest.operation(&mut read);
+            let nested = TxnResponse {
+                succeeded: true,
+                responses: vec![read],
+            };
+            TxnResponse {
+                succeeded: true,
+                responses: vec![TxnOpResponse::Txn(nested)],
+            }
+            .lacks_reads()
+        };
+        assert_eq!(
+            [1_000, 1_000, 1_000, 0].map(lacks_read),
+            [false, false, true, true]
+        );
     }
 }

@@ -59,6 +59,45 @@ fn concurrent_writes_at_all_members_stay_within_the_quota() {
 }
 
 #[test]
+fn write_that_raft_drops_keeps_no_space() {
+    simulate_configured(
+        1,
+        |config| config.quota_bytes = QUOTA,
+        |cluster| async move {
+            let root = cluster.enable_auth().await;
+            let mut maintenance =
+                pb::maintenance_client::MaintenanceClient::new(root.channel.clone());
+            let status = maintenance
+                .status(root.build_request(pb::StatusRequest {}))
+                .await
+                .unwrap()
+                .into_inner();
+            let members = pb::cluster_client::ClusterClient::new(root.channel.clone())
+                .member_list(root.build_request(pb::MemberListRequest::default()))
+                .await
+                .unwrap()
+                .into_inner()
+                .members;
+            let number = |member: &pb::Member| member.name[1..].parse::<usize>().unwrap();
+            let leader = number(members.iter().find(|it| it.id == status.leader).unwrap());
+            let target = members.iter().find(|it| it.id != status.leader).unwrap();
+            let token = cluster.client(0).login("root", "rootpw").await.unwrap();
+            let root = cluster.client(leader).with("token", &token);
+            // Raft drops proposals during the transfer, which cannot succeed.
+            cluster.isolate(number(target));
+            let request = root.build_request(pb::MoveLeaderRequest {
+                target_id: target.id,
+            });
+            let mut maintenance =
+                pb::maintenance_client::MaintenanceClient::new(root.channel.clone());
+            tokio::spawn(async move { maintenance.move_leader(request).await });
+            sleep(Duration::from_millis(50)).await;
+            root.set("k", &"v".repeat(8_000)).await.unwrap();
+        },
+    );
+}
+
+#[test]
 fn leases_count_towards_the_quota_and_can_be_revoked_at_it() {
     simulate_configured(
         1,

@@ -204,23 +204,11 @@ impl<S: Service<Request<ReservingBody>, Response = Response<Body>, Future: Send 
 }
 
 /// Ties the reservation of a large response to its data. The connection holds the data after the body has ended.
-fn keep_memory_until_sent(mut response: Response<Body>) -> Response<Body> {
-    struct ReservedData {
-        data: Bytes,
-        _memory: ResponseMemory,
-    }
-    impl AsRef<[u8]> for ReservedData {
-        fn as_ref(&self) -> &[u8] {
-            &self.data
-        }
-    }
-    let Some(memory) = response.extensions_mut().remove::<ResponseMemory>() else {
+fn keep_memory_until_sent(response: Response<Body>) -> Response<Body> {
+    let Some(memory) = response.extensions().get::<ResponseMemory>().cloned() else {
         return response;
     };
-    let reserved = move |frame: Frame<Bytes>| {
-        let _memory = memory.clone();
-        frame.map_data(|data| Bytes::from_owner(ReservedData { data, _memory }))
-    };
+    let reserved = move |frame: Frame<Bytes>| frame.map_data(|data| memory.attached_to(data));
     response.map(|body| Body::new(body.map_frame(reserved)))
 }
 

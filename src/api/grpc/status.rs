@@ -96,6 +96,10 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::ResourceExhausted,
             "etcdserver: the response would exceed the limit of 2 GiB; read fewer keys",
         )),
+        ApiError::AppliedResponseTooLarge => Some((
+            Code::Unknown,
+            "etcdserver: the transaction was applied, but its response exceeds the limit of 2 GiB",
+        )),
         ApiError::Learner => Some((
             Code::FailedPrecondition,
             "etcdserver: rpc not supported for learner",

@@ -32,7 +32,8 @@ impl Api {
 fn outcome_of(error: &ApiError) -> CallOutcome {
     match error {
         ApiError::Refused(error) => CallOutcome::Rejected(error.clone()),
-        ApiError::Node(NodeError::Timeout | NodeError::WaitTimeout | NodeError::Stopped) => {
+        ApiError::AppliedResponseTooLarge
+        | ApiError::Node(NodeError::Timeout | NodeError::WaitTimeout | NodeError::Stopped) => {
             CallOutcome::Unknown(error.to_string())
         }
         ApiError::WatchKeyRemoved | ApiError::WatchTokenExpired => {

@@ -7,6 +7,7 @@ use super::token_validity::TokenValidity;
 use crate::audit::{AuditLog, CallAuditRecorder, ClientAddressAndProtocol};
 use crate::platform::{CommonName, ConnectionId, Share};
 use crate::state::UserName;
+use bytes::Bytes;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -88,6 +89,25 @@ pub(in crate::api) struct CallContext {
 #[derive(Clone)]
 pub(in crate::api) struct ResponseMemory {
     _share: Arc<Share<Owner>>,
+}
+
+impl ResponseMemory {
+    /// Returns `data`, which keeps the memory reserved from now on.
+    pub(in crate::api) fn attached_to(&self, data: Bytes) -> Bytes {
+        struct ReservedData {
+            data: Bytes,
+            _memory: ResponseMemory,
+        }
+        impl AsRef<[u8]> for ReservedData {
+            fn as_ref(&self) -> &[u8] {
+                &self.data
+            }
+        }
+        Bytes::from_owner(ReservedData {
+            data,
+            _memory: self.clone(),
+        })
+    }
 }
 
 impl CallContext {

@@ -98,6 +98,9 @@ pub(crate) enum ApiError {
     /// The keys and values of the response would exceed the limit for one response.
     #[error("the response is too large")]
     ResponseTooLarge,
+    /// Like [`ApiError::ResponseTooLarge`], but concurrent writes caused it, and the transaction was applied.
+    #[error("the response of an applied transaction is too large")]
+    AppliedResponseTooLarge,
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,

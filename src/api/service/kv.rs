@@ -145,6 +145,9 @@ impl Api {
         let Applied::Txn(done) = applied else {
             unreachable!("unexpected result for a transaction: {applied:?}")
         };
+        if done.lacks_reads() {
+            return Err(ApiError::AppliedResponseTooLarge);
+        }
         Ok(response::txn_response(header, done))
     }
 

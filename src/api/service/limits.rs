@@ -17,9 +17,6 @@ const REQUEST_BYTES_MAX: usize = 512 << 20;
 /// The same for clients without a valid credential while auth is enabled, which cannot take memory from users.
 const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 20;
 
-/// Size of the keys and values in one response. A gRPC message cannot be larger.
-pub(super) const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
-
 /// Size of all large responses that are being built or sent. One user can take enough for the largest.
 const ALL_RESPONSE_BYTES_MAX: usize = 2560 << 20;
 

@@ -3,17 +3,21 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
-use super::limits::{RESPONSE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX, acquire};
+use super::limits::{SMALL_REQUEST_BYTES_MAX, acquire};
 use crate::node::ReadView;
 use crate::platform::{blocking, scaled};
 use crate::state::{
-    Caller, KvReadRejectionOrFailure, KvValueSource, MeteredValues, Op, ReturnedReads,
+    Caller, KvReadRejectionOrFailure, KvValueSource, MeteredValues, Op, RESPONSE_BYTES_MAX,
+    ReturnedReads,
 };
 use crate::tuning;
 
 /// Size up to which a response is built before its memory is reserved. A larger one is measured first, which reads its
 /// values twice.
 const UNMEASURED_BYTES_MAX: usize = 64 << 20;
+
+/// Size up to which the response of a write is measured on a worker of the runtime.
+const INLINE_BYTES_MAX: usize = 1 << 20;
 
 impl Api {
     /// Runs `read` on `view`, and reserves the memory of its response. `is_large` says whether it visits many keys.
@@ -55,9 +59,17 @@ impl Api {
             let visited = reads
                 .ranges()
                 .map(|it| 1 + view.state.keys_visited_by_range(it, large));
-            let is_large = visited.sum::<usize>() >= large;
-            self.run_beside_calls(call, is_large, || measure(view, &reads))
-                .await
+            let inline = (visited.sum::<usize>() < large).then(|| {
+                view.state
+                    .response_bytes(&reads, &view.values, INLINE_BYTES_MAX)
+            });
+            match inline.flatten() {
+                Some(bytes) => Some(bytes),
+                None => {
+                    self.run_beside_calls(call, true, || measure(view, &reads))
+                        .await
+                }
+            }
         };
         let mut bytes = size_in(view).await;
         if bytes.is_none() {
@@ -65,6 +77,20 @@ impl Api {
             bytes = size_in(&*self.node.linearizable_view(call.deadline()).await?).await;
         }
         self.reserve_response(call, bytes)
+    }
+
+    /// Reserves the memory of a built response that lists leases, their keys, users, roles or permissions.
+    pub(in crate::api) fn reserve_list<R: prost::Message>(
+        &self,
+        call: &CallContext,
+        response: R,
+    ) -> Result<R, ApiError> {
+        if let "LeaseTimeToLive" | "LeaseLeases" | "UserGet" | "UserList" | "RoleGet" | "RoleList" =
+            call.rpc()
+        {
+            self.reserve_response(call, Some(response.encoded_len()))?;
+        }
+        Ok(response)
     }
 
     /// `bytes` is `None` for a response beyond the limit.

@@ -84,7 +84,6 @@ pub(super) struct EventLoop {
     /// store maintenance, such as defragmentation.
     pub(super) deferred: DeferredEventLoopWork,
     pub(super) quota_bytes: u64,
-    pub(super) max_request_bytes: usize,
 }
 
 /// Work that the event loop postpones until it has processed the current `Ready`. The work has to wait because raft

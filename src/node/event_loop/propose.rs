@@ -109,14 +109,14 @@ impl EventLoop {
                 return self.report_append_result(origin, outcome, term);
             }
         }
-        if let LeaderCheck::Quota(growth) = leader_check {
-            let index = self.raft.raft.raft_log.last_index() + batch.entries.len() as u64 + 1;
-            if let Some(outcome) = self.reserve_space(growth, index) {
-                return self.report_append_result(origin, outcome, term);
-            }
-        }
         if batch.bytes + entry.len() > tuning::append_bytes() {
             self.append_batch(std::mem::take(batch), term);
+        }
+        if let LeaderCheck::Quota(growth) = leader_check {
+            let index = self.raft.raft.raft_log.last_index() + batch.entries.len() as u64 + 1;
+            if let Some(outcome) = self.reserve_space(growth, &entry, index) {
+                return self.report_append_result(origin, outcome, term);
+            }
         }
         batch.bytes += entry.len();
         batch.entries.push(Entry {
@@ -148,7 +148,10 @@ impl EventLoop {
         // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {
             Ok(()) => ProposalAppendOutcome::Accepted,
-            Err(_) => ProposalAppendOutcome::Dropped,
+            Err(_) => {
+                self.release_dropped_space();
+                ProposalAppendOutcome::Dropped
+            }
         };
         for origin in batch.origins {
             self.report_append_result(origin, appended, term);

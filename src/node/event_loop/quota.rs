@@ -3,6 +3,8 @@
 use super::EventLoop;
 use crate::node::conf_change::{PendingGrowth, ProposalAppendOutcome, ProposalRejection};
 use crate::state::Growth;
+use crate::wire::entry::decode;
+use bytes::Bytes;
 
 impl EventLoop {
     /// Returns the space that counts towards the quota.
@@ -14,11 +16,17 @@ impl EventLoop {
     /// outcome instead: it is rejected if that is certain, and proposed again later otherwise.
     pub(super) fn reserve_space(
         &mut self,
-        growth: Growth,
+        mut growth: Growth,
+        entry: &Bytes,
         index: u64,
     ) -> Option<ProposalAppendOutcome> {
         if growth.is_v2 && !self.applier.state.counts_all_data() {
             return None;
+        }
+        if growth.copied_values > 0 {
+            let command = decode(entry).expect("a proposed log entry can always be decoded");
+            let view = self.view.watched().get();
+            growth = (view.state).growth_with_copies(&command.caller, &command.op, &view.values)?;
         }
         let (meta, term) = (self.applier.state.meta(), self.raft.raft.term);
         let needed = self.quota_used_bytes() + growth.bytes as u64;
@@ -48,9 +56,24 @@ impl EventLoop {
                 false => ProposalAppendOutcome::Dropped,
             });
         }
-        let bytes = growth.bytes_max(self.max_request_bytes) as u64;
+        if pending.entries.is_empty() {
+            pending.largest = 0;
+        }
+        let bytes = growth.bytes_max(pending.largest) as u64;
+        pending.largest = pending.largest.max(entry.len());
         pending.entries.push_back((index, bytes));
         pending.bytes += bytes;
         None
+    }
+
+    /// Releases the space of the entries that raft has dropped instead of appending them.
+    pub(super) fn release_dropped_space(&mut self) {
+        let (last, pending) = (
+            self.raft.raft.raft_log.last_index(),
+            &mut self.deferred.growth,
+        );
+        while let Some((_, bytes)) = pending.entries.pop_back_if(|(at, _)| *at > last) {
+            pending.bytes -= bytes;
+        }
     }
 }

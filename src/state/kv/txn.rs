@@ -69,8 +69,8 @@ pub(in crate::state) fn delete_range(
     Ok(deleted)
 }
 
-/// Runs a transaction that may write. If no caller waits for the response, `unanswered` has the entry's index and the
-/// metadata before it. The response then lacks the keys that were read, and `effects` gets its hash.
+/// Runs a transaction that may write. `index` is that of its entry, and `meta` the metadata before it. The response keeps
+/// `room` bytes of the keys that were read, and `effects` gets the hash of the whole response.
 ///
 /// # Errors
 /// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
@@ -79,21 +79,20 @@ pub(in crate::state) fn delete_range(
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
-    unanswered: Option<(u64, StateMeta)>,
+    (index, mut meta): (u64, StateMeta),
+    room: usize,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, KvReadRejectionOrFailure> {
     let plan = ChosenTxnBranch::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
-    let mut digest = unanswered.map(|(index, mut meta)| {
-        meta.kv_revision += i64::from(plan.changes_keys(kv));
-        TxnDigest::begin(&meta, index)
-    });
+    meta.kv_revision += i64::from(plan.changes_keys(kv));
+    let mut digest = TxnDigest::begin(&meta, index, room);
     let mut writer = KvWriter::new(kv, values, effects);
     let response = plan.run(&mut writer, &mut digest)?;
     writer.finish();
-    effects.txn_digest = digest;
+    effects.txn_digest = Some(digest);
     Ok(response)
 }
 
@@ -250,11 +249,9 @@ impl ChosenTxnBranch {
     fn run(
         self,
         writer: &mut KvWriter<'_>,
-        digest: &mut Option<TxnDigest>,
+        digest: &mut TxnDigest,
     ) -> Result<TxnResponse, KvValueReadError> {
-        if let Some(digest) = digest {
-            digest.branch(self.succeeded, self.steps.len());
-        }
+        digest.branch(self.succeeded, self.steps.len());
         let run = |step| {
             let mut response = match step {
                 ChosenTxnBranchOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
@@ -263,15 +260,11 @@ impl ChosenTxnBranch {
                     TxnOpResponse::DeleteRange(writer.delete_range(&delete)?)
                 }
                 ChosenTxnBranchOp::Txn(plan) => {
-                    if let Some(digest) = digest {
-                        digest.nested();
-                    }
+                    digest.nested();
                     return plan.run(writer, digest).map(TxnOpResponse::Txn);
                 }
             };
-            if let Some(digest) = digest {
-                digest.operation(&mut response);
-            }
+            digest.operation(&mut response);
             Ok(response)
         };
         let responses = self

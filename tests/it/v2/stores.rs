@@ -43,7 +43,12 @@ fn v2_keys_share_the_quota_with_v3_keys() {
     let (address, value) = (cluster.members[0].address(), "x".repeat(90_000));
     let send = |line: &str, body: &str| http_request(&address, line, &[FORM], body).status;
     let put = |key: &str| send(&format!("PUT /v2/keys/{key}"), &format!("value={value}"));
-    assert_eq!(["a", "b", "c"].map(put), [201, 201, 507]);
+    assert_eq!(["a", "b", "c"].map(put), [201, 201, 500]);
+    let creating_refresh = format!("PUT /v2/keys/{}", "n".repeat(20_000));
+    assert_eq!(
+        send(&creating_refresh, "refresh=true&ttl=600&prevExist=false"),
+        500
+    );
     let refused = block_on(async { GrpcTestClient::anonymous(&address).set("foo", &value).await });
     assert!(refused.unwrap_err().message().contains("space exceeded"));
     assert_eq!(send("PUT /v2/keys/a", "refresh=true&ttl=600"), 200);

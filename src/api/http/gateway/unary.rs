@@ -4,8 +4,10 @@ use super::body;
 use super::call::JsonGatewayCall;
 use super::codec::{from_json, to_json};
 use super::error::error_response;
+use crate::api::service::call::ResponseMemory;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use tonic::Status;
 
@@ -17,7 +19,7 @@ pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
     }
 }
 
-async fn execute(call: JsonGatewayCall, body: Body) -> Result<Vec<u8>, Status> {
+async fn execute(call: JsonGatewayCall, body: Body) -> Result<Bytes, Status> {
     let body = body::read_all(body, call.body_bytes_max, &mut call.memory()).await?;
     let message = from_json(call.method.input(), &body)?;
     drop(body);
@@ -26,5 +28,8 @@ async fn execute(call: JsonGatewayCall, body: Body) -> Result<Vec<u8>, Status> {
     let response = services.unary(request, path, codec).await?;
     let mut text = Vec::new();
     to_json(response.get_ref(), &mut text)?;
-    Ok(text)
+    Ok(match response.extensions().get::<ResponseMemory>() {
+        Some(memory) => memory.attached_to(text.into()),
+        None => text.into(),
+    })
 }

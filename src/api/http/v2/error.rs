@@ -92,6 +92,12 @@ impl From<V2Error> for V2KeysError {
             V2Error::Failed(ApiError::Node(NodeError::NoLeader)) => {
                 V2KeysError::new(301, "etcdserver: no leader")
             }
+            V2Error::Failed(ApiError::Node(NodeError::Hindered(ProposalRejection::NoSpace))) => {
+                V2KeysError::new(
+                    300,
+                    "etcdserver: database space exceeded (--quota-backend-bytes)",
+                )
+            }
             error @ (V2Error::Failed(_) | V2Error::CredentialsKeptChanging) => {
                 V2KeysError::new(300, format!("etcdserver: {error}"))
             }
@@ -140,12 +146,6 @@ pub(super) fn auth_error_response(error: &V2Error) -> Response {
         }
         V2Error::Failed(ApiError::Node(NodeError::TooLarge)) => {
             error_message(StatusCode::BAD_REQUEST, "etcdserver: request is too large")
-        }
-        V2Error::Failed(ApiError::Node(NodeError::Hindered(ProposalRejection::NoSpace))) => {
-            error_message(
-                StatusCode::INSUFFICIENT_STORAGE,
-                "etcdserver: database space exceeded (--quota-backend-bytes)",
-            )
         }
         V2Error::Failed(ApiError::Node(NodeError::Hindered(_)))
         | V2Error::CredentialsKeptChanging => {

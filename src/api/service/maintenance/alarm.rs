@@ -94,12 +94,11 @@ impl Api {
 
     /// Whether `op` adds data, and this member's store would then reach its quota.
     pub(in crate::api::service) fn exceeds_quota(&self, op: &Op) -> bool {
-        let bytes = self
-            .node
-            .status()
-            .kv_bytes
-            .saturating_add(op.added_bytes() as u64);
-        bytes >= self.node.config().quota_bytes && op.grows()
+        self.reaches_quota_with(op.added_bytes()) && op.grows()
+    }
+
+    fn reaches_quota_with(&self, bytes: usize) -> bool {
+        self.node.status().kv_bytes.saturating_add(bytes as u64) >= self.node.config().quota_bytes
     }
 
     /// Rejects `op` and raises the NOSPACE alarm, if `op` still exceeds the quota once this member has caught up.
@@ -120,7 +119,10 @@ impl Api {
         let is_raised = || member_has_alarm(&self.node.view().state, id, Alarm::NoSpace);
         for _ in 0..ALARM_ATTEMPTS_MAX {
             let state = self.swept_state(deadline).await?;
-            if !self.exceeds_quota(op) {
+            let view = self.node.view();
+            let growth = view.state.growth_with_copies(caller, op, &view.values);
+            drop(view);
+            if !growth.is_some_and(|growth| self.reaches_quota_with(growth.bytes)) {
                 return Ok(());
             }
             if member_has_alarm(&state, id, Alarm::NoSpace) || state.permit(caller, op).is_err() {
