@@ -162,7 +162,7 @@ fn read_repository(root: &Path) -> Result<BTreeMap<String, RepositoryFile>, Muta
     };
     let names = repository_files(root)?.into_iter();
     names
-        .filter(|name| !name.starts_with('.'))
+        .filter(|name| !name.starts_with(".cargo/"))
         .map(read)
         .collect()
 }
