@@ -12,7 +12,7 @@ const VERSION_OVERHEAD_BYTES: usize = 64;
 /// The space that an operation needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Growth {
-    /// Size of the keys and values in the request. The quota must have room for them.
+    /// Size of the new keys, values and leases. The quota must have room for them.
     pub(crate) bytes: usize,
     /// Upper bound on what the operation adds besides.
     overhead: usize,
@@ -99,7 +99,7 @@ impl Op {
             Op::Put(put) => Some(Growth::of_put(put, copy_bytes)),
             Op::Txn(txn) => Growth::of_txn(txn, copy_bytes),
             Op::LeaseGrant(_) => Some(Growth {
-                overhead: LEASE_BYTES,
+                bytes: LEASE_BYTES,
                 ..Growth::default()
             }),
             Op::V2(command) => match &command.op {
@@ -115,7 +115,7 @@ impl Op {
         !matches!(self, Op::V2(_)) && self.growth().is_some()
     }
 
-    /// Returns an upper bound on the size of the keys and values in the request that reach the store.
+    /// Returns an upper bound on the size of the keys, values and leases that the request adds.
     pub(crate) fn added_bytes(&self) -> usize {
         self.growth().map_or(0, |growth| growth.bytes)
     }

@@ -29,6 +29,9 @@ const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// Free disk space that is enough for a sync, but less than a defragmentation leaves to the member.
 const LITTLE_ROOM_BYTES: usize = 100 << 10;
 
+/// Space that a lease needs in the quota.
+const LEASE_BYTES: u64 = 128;
+
 /// etcd's highest TTL of a lease, in seconds.
 const LEASE_TTL_MAX: i64 = 9_000_000_000;
 
@@ -73,11 +76,12 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         is_root: false,
         guest_maintains,
         quota: member.config.quota_bytes,
-        lease_bytes: if is_old_cluster { 0 } else { 128 },
+        lease_bytes: if is_old_cluster { 0 } else { LEASE_BYTES },
         leases: 0,
         alarms: BTreeSet::new(),
         audited: Vec::new(),
     };
+    it.grant_first_lease(cluster).await?;
     for _ in 0..50 {
         it.is_root = rng.chance(0.8);
         it.caller = if it.is_root { &it.root } else { &guest }.clone();
@@ -167,6 +171,22 @@ impl AlarmSequence {
         expect_errors(result, &errors).map(drop)
     }
 
+    /// `docs/running.md`: "Each lease, v2 key or v2 directory adds 128 bytes."
+    async fn grant_first_lease(&mut self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("grant a lease, and revoke it");
+        let grant = pb::LeaseGrantRequest { ttl: 600, id: 1 };
+        call!(self.root, lease_client::LeaseClient, lease_grant, grant).await?;
+        expect(
+            "the bytes in use",
+            self.used_bytes().await?,
+            self.lease_bytes,
+        )?;
+        let revoke = pb::LeaseRevokeRequest { id: 1 };
+        call!(self.root, lease_client::LeaseClient, lease_revoke, revoke)
+            .await
+            .map(drop)
+    }
+
     /// Sends concurrent puts of which each fits alone, and disarms the alarm that they must raise.
     async fn fill_at_once(&mut self, cluster: &mut SequenceCluster) -> Checked {
         let room = self.quota.saturating_sub(self.used_bytes().await?);
@@ -226,7 +246,7 @@ impl AlarmSequence {
     async fn grant_lease(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
         let ttl = LEASE_TTL_MAX + rng.one_of(&[-1_000, 0, 1]);
         cluster.step(format_args!("grant a lease for {ttl} s"));
-        let mut errors = self.errors_of_growth(0, false).await?;
+        let mut errors = self.errors_of_growth(LEASE_BYTES, false).await?;
         errors.extend((ttl > LEASE_TTL_MAX).then_some("too large lease TTL"));
         let grant = pb::LeaseGrantRequest { ttl, id: 0 };
         let result = call!(self.caller, lease_client::LeaseClient, lease_grant, grant).await;

@@ -142,7 +142,7 @@ impl Api {
                 bytes,
                 request_bytes = op.added_bytes(),
                 quota = self.node.config().quota_bytes,
-                "the store has reached its quota and rejects writes that add data: delete keys, compact, then disarm the NOSPACE alarm"
+                "the store has reached its quota and rejects writes that add data: delete keys or leases, compact, then disarm the NOSPACE alarm"
             );
             let alarm =
                 Command::quota_alarm(self.node.next_request_id(), id, state.meta().applied_index);
