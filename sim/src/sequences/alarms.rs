@@ -82,6 +82,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         audited: Vec::new(),
     };
     it.grant_first_lease(cluster).await?;
+    it.fill_at_once(cluster).await?;
+    (it.is_root, it.caller) = (true, it.root.clone());
+    it.free_space(cluster).await?;
     for _ in 0..50 {
         it.is_root = rng.chance(0.8);
         it.caller = if it.is_root { &it.root } else { &guest }.clone();
@@ -105,9 +108,6 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         let listed = it.root.alarm(pb::AlarmRequest::default()).await?;
         let listed = listed.iter().map(|it| (it.member_id, it.alarm()));
         expect("the list of alarms", &listed.collect(), &it.alarms)?;
-    }
-    if it.alarms.is_empty() {
-        it.fill_at_once(cluster).await?;
     }
     learners::run(cluster, &it.root, rng).await?;
     cluster.step("stop, and read the audit log");
