@@ -113,7 +113,8 @@ fn leases_count_towards_the_quota_and_can_be_revoked_at_it() {
             };
             let results = join_all((1..=400).map(grant)).await;
             let granted = Vec::from_iter(results.iter().flatten().map(|it| it.get_ref().id));
-            assert!((156..=157).contains(&granted.len()), "{}", granted.len());
+            let room = QUOTA as f64 - used_bytes().await;
+            assert!((1.0..=128.0).contains(&room), "{room}");
             assert_eq!(error_code_and_text(&grant(999).await), NO_SPACE);
             cluster.client(1).login("root", "rootpw").await.unwrap();
             for id in granted {
