@@ -17,7 +17,9 @@ use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::plan::{BUG_ENTRIES, BugEntry, ExpectedBug, Plan};
-use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
+use gatehouse_sim::run::{
+    Evidence, FinishedRun, PASSWORD_MARKER, RunOptions, RunSpec, log_lines, run,
+};
 use gatehouse_sim::run_name;
 use libtest_mimic::{Arguments, Failed, Trial};
 use size::thorough;
@@ -211,7 +213,15 @@ impl CleanRuns {
     fn get(&self, seed: u64) -> CleanRun {
         let slot = Arc::clone(self.by_seed.lock().unwrap().entry(seed).or_default());
         let simulate = || {
-            let run = run(&self.scenario.plan, seed, &RunOptions::default());
+            let (plan, options) = (Arc::clone(&self.scenario.plan), RunOptions::default());
+            let (mut run, mut evidence) = (run(&plan, seed, &options), Evidence::default());
+            let spec = RunSpec {
+                plan,
+                seed,
+                options,
+            };
+            evidence.check_run(&spec, &mut run);
+            evidence.conclude(&spec, &mut run, || pinned_seeds(&self.scenario).to_vec());
             CleanRun {
                 trace_hash: run.trace_hash,
                 result: match run.verdict.kind {

@@ -3,6 +3,7 @@
 
 use crate::property::Property;
 use crate::subjects::Subjects;
+use crate::support::abbreviate::one_line;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -84,7 +85,7 @@ impl fmt::Display for Verdict {
             write!(f, " {property}")?;
         }
         if !self.sentence.is_empty() {
-            write!(f, ": {}", self.sentence)?;
+            write!(f, ": {}", one_line(&self.sentence))?;
         }
         Ok(())
     }

@@ -52,6 +52,8 @@ pub(crate) struct ValidatedArgs {
     pub(crate) details: bool,
     /// Whether a failure is printed with its proof.
     pub(crate) verbose: bool,
+    /// The reason why the selected plan may not be the one that the user means, so that its passing proves nothing.
+    pub(crate) doubt: Option<String>,
 }
 
 impl ValidatedArgs {
@@ -100,6 +102,7 @@ impl ValidatedArgs {
             backwards: compared.backwards,
             details: false,
             verbose: false,
+            doubt: None,
         })
     }
 

@@ -1,7 +1,7 @@
 //! Saves minimised plans, each in its own file. A plan never overwrites a different plan of the same name.
 
 use gatehouse_check::file_error::with_path;
-use gatehouse_sim::plan::{Plan, read, text};
+use gatehouse_sim::plan::{NAME_BYTES_MAX, Plan, read, text};
 use gatehouse_sim::run::COMMIT;
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 
 /// Maximum length of a comment line in a saved plan, in characters.
 const COMMENT_WIDTH: usize = 118;
+
+/// Room in a name for the number that makes it unique.
+const NUMBER_BYTES: usize = 6;
 
 /// A directory and a file name under which a test plan can be saved.
 pub(crate) struct PlanFileDestination {
@@ -53,7 +56,12 @@ fn save_to(
     {
         return Err(with_path(directory)(error));
     }
-    plan.name.clone_from(name);
+    let plain = |c: char| match c.is_ascii_alphanumeric() {
+        true => c.to_ascii_lowercase(),
+        false => '-',
+    };
+    let name = String::from_iter(name.chars().map(plain).take(NAME_BYTES_MAX - NUMBER_BYTES));
+    plan.name.clone_from(&name);
     let mut number = 1;
     loop {
         let file = directory.join(format!("{}.toml", plan.name));
@@ -128,6 +136,18 @@ mod tests {
             assert_eq!(read(&file).unwrap(), plan);
         }
         assert_eq!(fs::read_dir(&found).unwrap().count(), 2);
+    }
+
+    #[test]
+    fn plan_is_saved_under_a_name_that_can_be_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut destination = [destination_in(directory.path())];
+        destination[0].name = "member-crash-etcdserver.NewServer".repeat(4);
+        for seed in [1, 2] {
+            let mut plan = fuzz::plan(FuzzProfile::ALL[0], seed);
+            let file = save(&mut plan, "Found", &destination).unwrap();
+            assert_eq!(read(&file).unwrap(), plan);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Formats the members' states that `replay --until` prints.
 
 use gatehouse_clients::plan::Plan;
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_sim::run::{FinishedRun, MemberState};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -98,7 +99,7 @@ pub(crate) fn text(plan: &Plan, run: &FinishedRun, at: Duration) -> String {
         if items.is_empty() {
             "none".to_owned()
         } else {
-            items.join(", ")
+            Vec::from_iter(items.iter().map(|it| one_line(it))).join(", ")
         }
     };
     for member in summaries(run) {

@@ -4,6 +4,7 @@ use crate::cli::expected_coverage::is_expected;
 use crate::cli::member_states::{self, MemberSummary};
 pub(crate) use gatehouse_check::output::{json_line, print_wrapped};
 use gatehouse_clients::findings::{Triage, triage_all};
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::coverage::RuleCoverage;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::marks::CoverageCounts;
@@ -310,7 +311,7 @@ impl ResultsTable {
                 per_minute(row.seeds, row.wall),
             )?;
             if let Some(caption) = self.captions.get(&row.name) {
-                print_wrapped(out, format_args!("    {caption}"))?;
+                print_wrapped(out, format_args!("    {}", one_line(caption)))?;
             }
         }
         if !show_missed {

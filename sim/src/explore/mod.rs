@@ -69,6 +69,11 @@ pub trait DelaySearchCallbacks {
     /// Called after the run with the delays in `schedule` has passed. `delay_points` is the number of opportunities for
     /// a delay in that run. Returning `Break` ends the search.
     fn passed(&mut self, schedule: &Schedule, delay_points: u64) -> ControlFlow<()>;
+
+    /// Called after a run that is `undecided`. Returning `Break` ends the search.
+    fn undecided(&mut self) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
 }
 
 /// Result of [`explore`], which runs a plan with every combination of delays up to a given number of delays.
@@ -90,7 +95,7 @@ pub struct DelaySearchResult {
     /// Whether the search tried all its combinations of delays, and every run passed. This is false if a run failed or
     /// the search was stopped early.
     pub is_complete: bool,
-    /// Plan that reproduces the first run whose verdict was not "ok". It is the original plan plus the delays of that
+    /// Plan that reproduces the first run that failed, or else the first that was `undecided`. It is the original plan plus the delays of that
     /// run. `None` if there was no such run.
     pub failing: Option<Plan>,
     /// The limits of what the executed runs have shown.
@@ -172,7 +177,7 @@ pub fn explore_after(
         None if delays_max == 0 || base.plan.lists_preemption() => ControlFlow::Continue(()),
         None => try_preemptions(base, last_round, jobs, monitor, &mut result),
     };
-    result.is_complete = flow.is_continue();
+    result.is_complete = flow.is_continue() && result.failing.is_none();
     result
 }
 
@@ -224,7 +229,7 @@ fn try_preemptions(
     flow
 }
 
-/// Runs `schedules` until one fails. Returns those that passed, each with the number of delay points in its run.
+/// Runs `schedules` until one fails. Returns the others, each with the number of delay points in its run.
 fn run_round(
     (round, schedules): (usize, Vec<Schedule>),
     spec: &(dyn Fn(&Schedule) -> RunSpec + Sync),
@@ -252,6 +257,11 @@ fn run_round(
         flow = if has_passed {
             passed.push((schedule.clone(), run.notes.delay_points));
             monitor.passed(schedule, run.notes.delay_points)
+        } else if run.verdict.kind == VerdictKind::Undecided {
+            // Another schedule may still fail.
+            passed.push((schedule.clone(), run.notes.delay_points));
+            (result.failing).get_or_insert_with(|| Plan::clone(&spec(schedule).plan));
+            monitor.undecided()
         } else {
             result.failing = Some(Plan::clone(&spec(schedule).plan));
             ControlFlow::Break(())

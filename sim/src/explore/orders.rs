@@ -56,6 +56,8 @@ pub struct OrderSearchResult {
     pub is_complete: bool,
     /// The plan of the first run with the worst verdict, unless all passed.
     pub failing: Option<Plan>,
+    /// Whether that verdict is worse than `undecided`.
+    pub has_failure: bool,
 }
 
 /// Runs every order of the race of `base`, up to `jobs` in parallel, and adds the runs to `caveats`. Returns `None` if the
@@ -104,6 +106,9 @@ pub fn explore_orders(
     Some(OrderSearchResult {
         summary,
         is_complete,
+        has_failure: worst
+            .as_ref()
+            .is_some_and(|(rank, _)| rank.0 > severity(VerdictKind::Undecided)),
         failing: worst.map(|(_, order)| Plan::clone(&spec(base, &order).plan)),
     })
 }

@@ -7,6 +7,7 @@ mod story;
 
 use crate::run_name;
 use data::HtmlReportData;
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words::seconds;
@@ -73,7 +74,7 @@ impl RunPage {
 /// Returns a summary of the run's most important calls and faults, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
     let data = HtmlReportData::of(history, verdict, &[]);
-    let line = |step: &SummarisedCallOrFault| format!("{:>9}  {}", step.at, step.what);
+    let line = |step: &SummarisedCallOrFault| format!("{:>9}  {}", step.at, one_line(&step.what));
     story::summary_events(&data, verdict)
         .iter()
         .map(line)
@@ -86,7 +87,7 @@ pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
 pub fn race(history: &History, verdict: &Verdict) -> Vec<String> {
     let steps = race::steps(history, verdict, TERMINAL_STEPS_MAX).into_iter();
     steps
-        .map(|step| format!("{:>9}  {}", seconds(step.at_us), step.text))
+        .map(|step| format!("{:>9}  {}", seconds(step.at_us), one_line(&step.text)))
         .collect()
 }
 

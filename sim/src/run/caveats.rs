@@ -1,7 +1,8 @@
 //! Collects what the verdicts of a plan's runs do not say: the parts that no run tested, and tolerated behaviour.
 
+use super::evidence::Evidence;
 use super::finished::FinishedRun;
-use gatehouse_judge::abbreviate::abbreviated;
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use std::collections::BTreeMap;
 
@@ -9,6 +10,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Caveats {
+    /// The goals that the runs have reached.
+    pub evidence: Evidence,
     runs: u64,
     /// For each step whose `expect` some runs have not decided, their number and the first one's reason.
     undecided: BTreeMap<String, (u64, String)>,
@@ -27,6 +30,7 @@ impl Caveats {
     pub fn add(&mut self, run: &FinishedRun) {
         let (untested, omitted) = (&run.notes.untested, &run.history.header.omitted);
         self.runs += 1;
+        self.evidence.add(run);
         for (step, reason) in &run.notes.undecided {
             self.undecided
                 .entry(step.clone())
@@ -54,7 +58,7 @@ impl Caveats {
             .filter(|(_, (runs, _))| *runs < self.runs);
         partly.map(|(step, (runs, reason))| {
             let all = self.runs;
-            abbreviated(&format!(
+            one_line(&format!(
                 "the `expect` of {step} was not decided in {runs} of {all} runs; {reason}"
             ))
         })
@@ -63,9 +67,9 @@ impl Caveats {
     /// Returns a line for each untested step, cancelled watch and tolerated behaviour.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         let (untested, tolerated) = (self.untested.iter(), self.tolerated.iter());
-        let untested = untested.map(|(part, reason)| abbreviated(&format!("{part}; {reason}")));
+        let untested = untested.map(|(part, reason)| one_line(&format!("{part}; {reason}")));
         let cancelled = self.cancelled_watches.iter().map(|(watch, runs)| {
-            let (watch, all) = (abbreviated(watch), self.runs);
+            let (watch, all) = (one_line(watch), self.runs);
             format!(
                 "{watch} in {runs} of {all} runs; to forbid that, expect \"open\" instead of \"ok\""
             )

@@ -65,7 +65,8 @@ pub(super) fn pass_preemption_point(subject: DelaySubject) -> Duration {
 impl DelayInjectionContext {
     fn is_in_race(&self) -> bool {
         let race = &self.plan.race;
-        (self.labels).is_between(race.from.as_deref(), race.until.as_deref())
+        let (from, until) = (race.from.as_deref(), race.until.as_deref());
+        self.labels.is_between(from, until) || from.is_some() && self.labels.is_between(from, from)
     }
 
     fn delay(&self, subject: DelaySubject) -> Duration {

@@ -58,6 +58,8 @@ struct InjectedDelayStats {
     stalled_until: Option<Instant>,
     /// Time at which the last preemption ends. Unlike other delays, it outlasts the timeout of its call.
     preempted_until: Option<Instant>,
+    /// Time at which the plan's windows close, once one has been reached.
+    open_until: Option<Instant>,
 }
 
 impl InjectedDelayTracker {
@@ -77,7 +79,7 @@ impl InjectedDelayTracker {
             preemption::enable();
         }
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
-        let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
+        let duration = Duration::from_millis(plan.limit_ms / 2);
         let mut stalls = RecentStalls::default();
         window::set_delay_fn(Box::new(move |window, raft_id| {
             counter.count(window);
@@ -95,7 +97,11 @@ impl InjectedDelayTracker {
             let Some((position, held)) = held.iter().enumerate().find(applies) else {
                 return scheduled;
             };
-            if Instant::now() > *end.get_or_insert_with(|| Instant::now() + duration) {
+            counter
+                .stats()
+                .open_until
+                .get_or_insert(Instant::now() + duration);
+            if counter.has_closed() {
                 return scheduled;
             }
             recorder.note_window(position);
@@ -163,6 +169,13 @@ impl InjectedDelayTracker {
         if let Some(end) = preempted_until.filter(|end| *end > Instant::now()) {
             sleep_until(end).await;
         }
+    }
+
+    /// Whether the plan's windows delay nothing any more.
+    pub(crate) fn has_closed(&self) -> bool {
+        self.stats()
+            .open_until
+            .is_some_and(|end| Instant::now() > end)
     }
 
     fn stats(&self) -> MutexGuard<'_, InjectedDelayStats> {

@@ -71,6 +71,15 @@ impl FinishedRun {
         }
     }
 
+    /// Makes `verdict` that of the run and of its history, if the run has passed and `verdict` is not `ok`.
+    pub(super) fn set_undecided(&mut self, verdict: Verdict) {
+        if self.verdict.is_ok() && !verdict.is_ok() {
+            self.history.replace_finding(verdict.clone());
+            self.notes.other_failure = self.history.header.etcd.as_ref().map(|_| verdict.clone());
+            self.verdict = verdict;
+        }
+    }
+
     /// Returns the number of calls that a member allowed or rejected while authentication was on.
     pub fn auth_decisions(&self) -> u64 {
         let (mut is_on, mut count) = (false, 0);

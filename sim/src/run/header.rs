@@ -55,7 +55,8 @@ pub(super) fn header(
         header.omitted = etcd_verdict::omitted_parts(plan);
         header.omitted.extend(notes.omitted.iter().cloned());
     }
-    (header.omitted).extend(faults::never_happened(plan, notes));
+    let missed = faults::missed_parts(plan, notes).into_iter();
+    (header.omitted).extend(missed.map(|it| format!("{}, which {}", it.name, it.reason)));
     header
 }
 

@@ -13,10 +13,11 @@ mod credentials;
 mod delay_points;
 mod delay_windows;
 mod etcd_verdict;
-
+mod evidence;
 mod expectations;
 mod faults;
 mod finished;
+mod goals;
 mod header;
 mod holds;
 mod judge;
@@ -39,7 +40,7 @@ pub use batch::{RunSpec, run_all, run_each};
 pub use caveats::Caveats;
 pub use credentials::password::PASSWORD_MARKER;
 pub use etcd_verdict::omitted_parts;
-
+pub use evidence::{AnswerCounts, Evidence};
 pub use finished::FinishedRun;
 pub use header::{COMMIT, plan_hash, settings};
 pub use options::RunOptions;
@@ -82,11 +83,13 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     }
     notes.order = observed_order::read(plan, &history, &notes);
     if let Some((wanted, observed)) = plan.variation.order.as_ref().zip(notes.order.as_ref()) {
-        let reasons = observed.obstacle.iter().map(|it| &it.reason);
-        let lacks = reasons.map(|reason| format!("the order {wanted}, because {reason}"));
+        let lacks = observed.obstacle.iter().map(|it| match it.is_prevented {
+            true => format!("the order {wanted}, which cannot occur: {}", it.reason),
+            false => format!("the order {wanted}, because {}", it.reason),
+        });
         history.header.omitted.extend(lacks);
     }
-    let steps = step_outcomes::check(plan, &history, &mut notes);
+    let steps = step_outcomes::check(plan, &history, options, &mut notes);
     open_calls::add(&mut record.finding, plan, &history);
     // A plan's expectations describe a run that was carried out to its end.
     if record.finding.is_ok() {
@@ -113,7 +116,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     notes.settings = header::settings(plan, &verdict);
 
     notes.cpu_time = cpu_time::since_last_call();
-    FinishedRun {
+    let mut run = FinishedRun {
         scenario: plan.name.clone(),
         seed,
         bug: bug.map(Bug::slug),
@@ -127,7 +130,9 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         staleness,
         history,
         notes,
-    }
+    };
+    goals::complete(plan, &mut run);
+    run
 }
 
 async fn phases<W: Workload>(environment: WorkloadEnvironment) {

@@ -4,7 +4,7 @@ use super::cluster::EtcdMembers;
 use super::delay_windows::InjectedDelayTracker;
 use super::log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
 use super::options::RunOptions;
-use super::recorder::{EVENTS_MAX, HistoryRecorder, RecordedRun};
+use super::recorder::{HistoryRecorder, RecordedRun};
 use super::workload::WorkloadEnvironment;
 use super::{etcd_verdict, time_limit, watchdog};
 use crate::sequences;
@@ -107,12 +107,6 @@ impl<'r> Simulation<'r> {
     pub(super) fn finish(self) -> RecordedRun {
         let process_failure = self.etcd.and_then(|members| members.finish());
         let mut record = self.recorder.take();
-        if record.overflowed {
-            let sentence = format!(
-                "the run recorded more than {EVENTS_MAX} events, which is too many to check"
-            );
-            record.report(Verdict::undecided(Property::History, sentence));
-        }
         // These failures end a run, and no call explains them.
         if let Some(Property::P17 | Property::P22 | Property::P32) = record.finding.property() {
             record.finding.explanation.extend(self.log.tail());

@@ -3,18 +3,25 @@
 //! An expectation assumes that the steps before it did what they say. If one of those failed, the run is undecided, unless
 //! `explore` has chosen its schedule. The checker's properties apply in either case.
 
+use super::RunOptions;
 use super::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, TIMEOUT_MS};
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunExpectations, TIMEOUT_MS};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
-use gatehouse_judge::{calls, words};
+use gatehouse_judge::{Refusal, calls, words};
 use std::collections::BTreeSet;
 
 /// Returns the first unmet expectation. Lists all of them in `notes`, and the steps that tested nothing.
-pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> Verdict {
+pub(super) fn check(
+    plan: &Plan,
+    history: &History,
+    options: &RunOptions,
+    notes: &mut RunDiagnostics,
+) -> Verdict {
     let steps = outcomes(plan, history, notes);
+    note_goals(plan, &steps, notes);
     let cancelled = steps
         .iter()
         .filter_map(|it| it.unexpected_cancellation(plan));
@@ -65,22 +72,80 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
         }
     }
     untested.retain(|(it, _)| tested.insert(it.position));
-    let expecting = untested
-        .iter()
-        .filter(|(it, _)| it.step.when.expect.is_some());
-    (notes.undecided).extend(expecting.map(|(it, reason)| (it.name(plan), reason.clone())));
-    notes.untested.extend(
-        untested
-            .into_iter()
-            .map(|(it, reason)| match it.step.when.expect {
-                None => (format!("{} never succeeded", it.name(plan)), reason),
-                Some(_) => (
-                    format!("the `expect` of {} was never decided", it.name(plan)),
-                    reason,
-                ),
-            }),
-    );
+    for (it, reason) in untested {
+        let name = it.name(plan);
+        if it.step.when.expect.is_none() {
+            notes
+                .untested
+                .insert(format!("{name} never succeeded"), reason);
+            continue;
+        }
+        let part = format!("the `expect` of {name} was never decided");
+        if options.checks_steps() {
+            let sentence =
+                format!("{part}: {reason}; let the call get an answer, or remove the `expect`");
+            notes.missed_goals.insert(name.clone(), sentence);
+        }
+        notes.undecided.insert(name, reason.clone());
+        notes.untested.insert(part, reason);
+    }
     finding
+}
+
+/// Notes the answers to the racing steps, and the goals that `steps` have missed apart from their `expect`.
+fn note_goals(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagnostics) {
+    let mut require = |goal: &str,
+                       is_meant: &dyn Fn(&PlanStep) -> bool,
+                       is_reached: &dyn Fn(&StepOutcome<'_>) -> bool| {
+        let mut meant = steps.iter().filter(|it| is_meant(it.step));
+        if let Some(first) = meant.clone().next().filter(|_| !meant.any(is_reached)) {
+            let (name, result) = (first.name(plan), first.result());
+            let sentence = format!(
+                "{goal} in no run: {name} {result}; correct the plan, or state with `expect` what it tests"
+            );
+            notes.missed_goals.insert(goal.to_owned(), sentence);
+        }
+    };
+    // The denial of a user can be the purpose of a change. That of a client whose login has failed is not.
+    let is_judged = |it: &StepOutcome<'_>| {
+        let is_failed_login = |other: &StepOutcome<'_>| {
+            other.client == it.client
+                && matches!(other.step.op, Op::Login { .. })
+                && other.step.when.expect.is_none()
+                && !other.has_succeeded()
+        };
+        it.has_succeeded()
+            || it.is_allowed().is_some() && !steps.iter().any(is_failed_login)
+            || it.has_expected_failure()
+    };
+    let is_answered = |it: &StepOutcome<'_>| it.is_answered() || it.has_expected_failure();
+    if let Some(race) = plan.racing_steps() {
+        let has_worked = |it: &StepOutcome<'_>| it.has_succeeded() || it.has_expected_failure();
+        require(
+            "the call of the race was answered",
+            &|step| step == race.call.step,
+            &is_answered,
+        );
+        require(
+            "the change of the race succeeded",
+            &|step| step == race.change.step,
+            &has_worked,
+        );
+    } else if plan.expect == RunExpectations::default() {
+        // A plan with minimum counts says itself what its calls must achieve.
+        require("a call was answered", &|_| true, &is_answered);
+        require(
+            "access was changed",
+            &|step| is_auth_change(&step.op),
+            &is_judged,
+        );
+    }
+    let racing = steps.iter().filter_map(|it| {
+        let label = &it.step.when.label;
+        let is_racing = [&plan.race.from, &plan.race.until].contains(&label);
+        label.clone().filter(|_| is_racing).zip(it.is_allowed())
+    });
+    notes.racing_answers.extend(racing);
 }
 
 /// Says why the run does not have the timing that the plan's expectations may rest on, if that is so.
@@ -144,6 +209,42 @@ fn outcomes<'r>(
 impl StepOutcome<'_> {
     fn has_succeeded(&self) -> bool {
         matches!(self.outcome, Some(Outcome::Ok(_)))
+    }
+
+    fn is_answered(&self) -> bool {
+        self.is_allowed().is_some()
+            || (self.outcome).is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it))
+    }
+
+    fn has_expected_failure(&self) -> bool {
+        let pair = self.step.when.expect.zip(self.outcome);
+        pair.is_some_and(|(expected, it)| expected.is_decided_by(it) && expected.met_by(it))
+            && !self.has_succeeded()
+    }
+
+    /// Returns whether the call was allowed or its caller denied, or `None` for any other outcome.
+    fn is_allowed(&self) -> Option<bool> {
+        use Refusal::{AuthFailed, InvalidToken, OldRevision, PermissionDenied, UserEmpty};
+        let is_denial = |message: &str| {
+            let error = Refusal::from_message(message);
+            matches!(
+                error,
+                Some(AuthFailed | InvalidToken | OldRevision | PermissionDenied | UserEmpty)
+            )
+        };
+        match self.outcome? {
+            Outcome::Ok(reply) => {
+                let ended = reply.watched.as_ref().and_then(|it| it.ended.as_deref());
+                Some(reply.stream_error.is_none() && !ended.is_some_and(is_denial))
+            }
+            Outcome::Refused { code, message } => {
+                (code == "PermissionDenied" || is_denial(message)).then_some(false)
+            }
+            // A member ends a v2 watch without giving a reason.
+            Outcome::Unknown { message, .. } => {
+                (message == calls::notes::V2_NO_VALUE).then_some(false)
+            }
+        }
     }
 
     /// Whether the call got no answer, and another repetition of its step cannot make up for it.

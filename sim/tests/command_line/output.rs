@@ -15,7 +15,7 @@ fn run_and_explore_name_the_parts_that_tested_nothing() {
         [[client]]\nname = 'c'\nsteps = [{ do = 'role-delete', role = 'r', label = 'a' },\
         { do = 'get', key = 'k', after_ms = 50, expect = 'denied' }]";
     write(&file, plan).unwrap();
-    for (command, verdict) in [("run", "without effect: 4"), ("explore", ", but:")] {
+    for (command, verdict) in [("run", "without effect: 4"), ("explore", "undecided: ")] {
         let parts = [
             "step 1 of client \"c\" (role-delete r) never succeeded; it was refused",
             "step 2 of client \"c\" (get k) was never decided",

@@ -54,7 +54,7 @@ fn panic_in_a_history_does_not_count_as_its_planted_bug() {
 }
 
 #[test]
-fn fault_is_named_if_it_never_happened() {
+fn plan_is_undecided_if_its_fault_never_happened() {
     let report = tempfile::tempdir().unwrap();
     // The setup makes the faults wait for a leader.
     let cluster = "cluster.spares = 1\nsetup = [{ do = 'put', key = 'a', value = '0' }]";
@@ -72,8 +72,8 @@ fn fault_is_named_if_it_never_happened() {
         let fault = format!("{cluster}\nfault = [{{ kind = '{kind}', {fields} }}]");
         let plan = write_put_plan(report.path(), "fault", "ok", &fault);
         let output = simulate(report.path(), &["run", &plan]);
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
-        let line = format!("fault 1 ({kind}), which never happened");
+        assert!(!is_named || output.status.code() == Some(5), "{output:?}");
+        let line = format!("fault 1 ({kind}) never happened");
         assert_eq!(stdout(&output).contains(&line), is_named, "{output:?}");
     }
 }
@@ -109,4 +109,52 @@ fn error_in_a_fault_names_its_field() {
         let plan = write_put_plan(report.path(), "wrong", "ok", &fault);
         assert_rejected(report.path(), &["run", &plan], reason);
     }
+}
+
+#[test]
+fn text_of_a_plan_is_escaped_and_shortened() {
+    let report = tempfile::tempdir().unwrap();
+    let path = report.path().join("text.toml");
+    let (hostile, long) = (r"\u001b[31m\nok: 1 run", "k".repeat(50_000));
+    for (client, user, code) in [(hostile, "u", 2), ("c", hostile, 1), ("c", &long, 1)] {
+        let plan = format!(
+            "version = 1\nname = 'p'\n[[client]]\nname = \"{client}\"
+            steps = [{{ do = 'user-add', user = \"{user}\", password = 'p', expect = 'denied' }}]"
+        );
+        std::fs::write(&path, plan).unwrap();
+        let output = simulate(report.path(), &["replay", path.to_str().unwrap()]);
+        let text = stdout(&output) + &super::stderr(&output);
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(
+            text.len() < 5_000 && !text.contains('\x1b') && !text.contains("\nok"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn history_of_an_earlier_release_does_not_pass_with_another_plan() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = write_put_plan(report.path(), "old", "ok", "");
+    let run = &json_lines(&simulate(
+        report.path(),
+        &["run", &plan, "--format", "json"],
+    ))[0];
+    let path = run["history"].as_str().unwrap();
+    let history = std::fs::read_to_string(path).unwrap();
+    std::fs::write(
+        path,
+        history.replacen(r#""version":2"#, r#""version":1"#, 1),
+    )
+    .unwrap();
+    let replay = || simulate(report.path(), &["replay", path]).status.code();
+    assert_eq!(replay(), Some(0));
+    std::fs::write(
+        path,
+        history.replacen(r#""version":2"#, r#""version":1"#, 1),
+    )
+    .unwrap();
+    let edited = write_put_plan(report.path(), "old", "ok", "cluster.members = 1");
+    std::fs::copy(edited, Path::new(path).with_extension("toml")).unwrap();
+    assert_eq!(replay(), Some(5));
 }

@@ -56,10 +56,10 @@ fn run_reseeded_midway_diverges_only_after_the_reseed() {
         report.path(),
         &["replay", "race-login", "--seed", "1/99999:1"],
     );
+    assert_eq!(beyond.status.code(), Some(5));
     assert!(
-        stderr(&beyond).contains("so it is the same as run 1\n"),
-        "{}",
-        stderr(&beyond)
+        stdout(&beyond).contains("so it is the same as run 1\n"),
+        "{beyond:?}"
     );
     assert_rejected(report.path(), &["replay", "1/60"], "expected EVENT:K");
 }
@@ -219,7 +219,9 @@ fn order_that_cannot_occur_is_rejected_or_named() {
     let out = stdout(&simulate(report.path(), &replay("1=CRskrA")));
     assert_has(
         &out,
-        &["the order CRskrA, because n2 makes \"read\" wait until it has applied \"login\""],
+        &[
+            "the order CRskrA, which cannot occur: n2 makes \"read\" wait until it has applied \"login\"",
+        ],
     );
 }
 
@@ -274,7 +276,13 @@ fn commands_describe_a_mirror_plan_correctly() {
 fn explore_command_resumes_an_interrupted_search() {
     let report = tempfile::tempdir().unwrap();
     let command = "explore race-revoked-write --shard 2/8 --bug lock-key-stays";
-    let first = json_result(report.path(), command, 1);
+    // Only the runs of the command itself count as answers.
+    let result = |command: &str| {
+        let mut result = json_result(report.path(), command, 1);
+        result["answers"].take();
+        result
+    };
+    let first = result(command);
     let points = first["delay_points"].as_u64().unwrap();
     assert_eq!(first["schedules"], 1 + (points - 1).div_ceil(8));
 
@@ -284,10 +292,7 @@ fn explore_command_resumes_an_interrupted_search() {
         .join("race-revoked-write-1-lock-key-stays-2-of-8.schedules");
     let complete = std::fs::read_to_string(&log).unwrap();
     std::fs::write(&log, &complete[..complete.rfind('\n').unwrap() - 1]).unwrap();
-    assert_eq!(
-        json_result(report.path(), &format!("{command} --resume"), 1),
-        first
-    );
+    assert_eq!(result(&format!("{command} --resume")), first);
     let resumed = std::fs::read_to_string(&log).unwrap();
     assert_eq!(resumed.lines().count(), complete.lines().count() + 1);
 

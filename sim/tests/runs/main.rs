@@ -7,8 +7,10 @@
 #[path = "../bugs/mod.rs"]
 mod bugs;
 mod deadlines;
+mod evidence;
 mod fault_timing;
 mod generated_plans;
+mod large_values;
 mod matrix;
 mod orders;
 mod own_scenarios;

@@ -3,7 +3,7 @@
 use super::size::thorough;
 use crate::bugs::built;
 use gatehouse::planted::Bug;
-use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind};
+use gatehouse_judge::record::{AnnotationKind, CallStage, Event, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::explore::{OrderSummary, explore_orders};
 use gatehouse_sim::plan::{HeldAt, MaxStaleness, Plan, RaceOrder, RandomRange, scenarios};
@@ -432,5 +432,55 @@ fn hold_keeps_an_entry_from_the_member_of_another_step() {
         let change = format!("{REVOKE}, wait_for = 'in'");
         let run = run(&plan(call, &change, rest).into(), 1, &RunOptions::default());
         assert_eq!(run.verdict.kind, verdict, "{}", run.verdict);
+    }
+}
+
+#[test]
+fn order_holds_a_stream_between_its_chunks() {
+    let range = "do = 'get', key = 'a', range_end = 'c', in_parts = true";
+    for call in ["do = 'snapshot'", range] {
+        let mut plan = plan(call, REVOKE, "tuning.range_chunk_bytes = 1");
+        let put = |key| toml::from_str(&format!("do = 'put'\nkey = '{key}'")).unwrap();
+        plan.setup.splice(..0, ['a', 'b'].map(put));
+        plan.variation.order = Some("skCARr".parse().unwrap());
+        let bug = built(if call == range {
+            "range-stream-checked-once"
+        } else {
+            "running-backup/a"
+        });
+        let plan = Arc::new(plan);
+        let clean = run(&plan, 1, &RunOptions::default());
+        assert!(clean.verdict.is_ok(), "{}", clean.verdict);
+        assert!(
+            clean
+                .notes
+                .untested
+                .values()
+                .any(|it| it.contains("permission denied")),
+            "{call}"
+        );
+        let has_chunks = |event: &Event| {
+            matches!(
+                event.what,
+                HistoryEventKind::Stage {
+                    stage: CallStage::Streaming,
+                    ..
+                }
+            )
+        };
+        assert!(call != range || clean.history.events.iter().any(has_chunks));
+        if bug.is_some() {
+            assert!(
+                run(
+                    &plan,
+                    1,
+                    &RunOptions {
+                        bug,
+                        ..RunOptions::default()
+                    }
+                )
+                .found_bug()
+            );
+        }
     }
 }

@@ -14,7 +14,7 @@ const JUDGE: &ModuleLayerTable = &[
     ("support", &[]),
     ("property", &[]),
     ("subjects", &[]),
-    ("verdict", &["property", "subjects"]),
+    ("verdict", &["property", "subjects", "support"]),
     (
         "record",
         &["subjects", "property", "support", "text", "verdict"],
@@ -40,7 +40,9 @@ const JUDGE: &ModuleLayerTable = &[
     ),
     (
         "report",
-        &["model", "subjects", "property", "record", "verdict"],
+        &[
+            "model", "subjects", "property", "record", "support", "verdict",
+        ],
     ),
     (
         "facts",
@@ -188,12 +190,12 @@ const SIMULATOR: &ModuleLayerTable = &[
     ("etcd", &[]),
     ("support", &[]),
     ("sequences", &["support"]),
-    ("run", &["etcd", "sequences", "support"]),
+    ("quoting", &[]),
+    ("run_name", &["quoting"]),
+    ("run", &["etcd", "run_name", "sequences", "support"]),
     ("shrink", &["run"]),
     ("why", &["run", "shrink"]),
     ("explore", &["run"]),
-    ("quoting", &[]),
-    ("run_name", &["quoting"]),
     ("report", &["run_name"]),
     ("description", &["report", "run"]),
     ("cli", &[]),

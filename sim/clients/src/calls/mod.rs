@@ -306,16 +306,17 @@ impl RecordingClient {
         number: u64,
         call: CallParams<'c>,
     ) -> CallContext<'c> {
-        let channel = CallChannel(http.clone(), transport);
+        // Like etcd's client, this one accepts a response of any size.
+        let (channel, any) = (CallChannel(http.clone(), transport), usize::MAX);
         CallContext {
-            kv: KvClient::new(channel.clone()),
-            leases: LeaseClient::new(channel.clone()),
-            locks: LockClient::new(channel.clone()),
-            elections: ElectionClient::new(channel.clone()),
-            watches: WatchClient::new(channel.clone()),
-            cluster: ClusterClient::new(channel.clone()),
-            maintenance: MaintenanceClient::new(channel.clone()),
-            auth: AuthClient::new(channel),
+            kv: KvClient::new(channel.clone()).max_decoding_message_size(any),
+            leases: LeaseClient::new(channel.clone()).max_decoding_message_size(any),
+            locks: LockClient::new(channel.clone()).max_decoding_message_size(any),
+            elections: ElectionClient::new(channel.clone()).max_decoding_message_size(any),
+            watches: WatchClient::new(channel.clone()).max_decoding_message_size(any),
+            cluster: ClusterClient::new(channel.clone()).max_decoding_message_size(any),
+            maintenance: MaintenanceClient::new(channel.clone()).max_decoding_message_size(any),
+            auth: AuthClient::new(channel).max_decoding_message_size(any),
             http,
             transport,
             number,

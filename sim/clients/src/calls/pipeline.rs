@@ -13,17 +13,15 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
 impl RecordingClient {
-    /// Sends `count` copies of `call` concurrently and waits for all of them. Copies of a lease call get consecutive
-    /// lease IDs.
+    /// Sends one copy of `call` for each of `offsets` concurrently, and waits for all of them. A copy of a lease call adds
+    /// its offset to the lease ID.
     pub(crate) async fn call_many(
         &mut self,
         transport: CallTransport,
         call: CallParams<'_>,
-        count: u64,
+        offsets: &[u64],
     ) -> Vec<CompletedCall> {
-        let ops: Vec<Op> = (0..count)
-            .map(|offset| with_lease_offset(call.op, offset))
-            .collect();
+        let ops = Vec::from_iter(offsets.iter().map(|it| with_lease_offset(call.op, *it)));
         let token = call.token.map(|token| token.login);
         let mut calls = Vec::with_capacity(ops.len());
         for (lane, op) in (1..).zip(&ops) {

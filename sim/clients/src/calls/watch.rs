@@ -17,8 +17,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
 /// Watch IDs of two optional duplicates of the watch under test, which share its stream. The first duplicate is created
-/// before that watch, and the second after it. Their events are not part of the call's reply.
-const DUPLICATE_WATCH_IDS: [i64; 2] = [7, 8];
+/// before that watch, and the second after it. On etcd, a third replaces the second. Their events are not part of the
+/// call's reply.
+const DUPLICATE_WATCH_IDS: [i64; 3] = [7, 8, 9];
 
 /// Watch ID of responses that apply to all watches on a stream, such as the response to a progress request.
 const STREAM_WIDE_WATCH_ID: i64 = -1;
@@ -38,7 +39,7 @@ impl CallContext<'_> {
         let mut request =
             self.request(requests(create, options, listening, is_etcd).take_until(closed));
         request.set_timeout(self.stream_timeout(listening));
-        let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
+        let mut watches = self.watches.clone();
         let mut recorded = self.environment.is_simulated().then(Vec::new);
         let opened = async {
             let opened = watches.watch(request).await.map_err(as_rejection)?;
@@ -138,7 +139,8 @@ impl<'s> ResponseReader<'s> {
 
 /// Returns the request stream of a watch. The stream does not end by itself, because that would end the watch. With
 /// `repeats_ids`, each twin is requested again while its ID is taken. The second twin is also cancelled and at once
-/// created again with the same ID.
+/// created again. With `repeats_ids` it then gets a new ID, because etcd sends events and confirmations from two queues, so
+/// the events of two watches with one ID cannot be told apart.
 fn requests(
     create: pb::WatchCreateRequest,
     options: WatchOptions,
@@ -151,22 +153,25 @@ fn requests(
         Some(0),
         options.twin_behind.then_some(DUPLICATE_WATCH_IDS[1]),
     ];
-    for watch_id in ids.into_iter().flatten() {
-        let create = pb::WatchCreateRequest {
+    let create = |watch_id| {
+        RequestUnion::CreateRequest(pb::WatchCreateRequest {
             watch_id,
             ..create.clone()
-        };
-        let create = RequestUnion::CreateRequest(create);
-        timed.push((Duration::ZERO, create.clone()));
+        })
+    };
+    let cancel = |watch_id| RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
+    for mut watch_id in ids.into_iter().flatten() {
+        timed.push((Duration::ZERO, create(watch_id)));
         if watch_id != 0 {
-            let cancel = RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id });
             // On Gatehouse, a later request could end the whole stream, because the token may have expired by then.
             let later = listening / 4 * u32::from(repeats_ids);
-            timed.extend(repeats_ids.then(|| (later, create.clone())));
+            timed.extend(repeats_ids.then(|| (later, create(watch_id))));
             if watch_id == DUPLICATE_WATCH_IDS[1] {
-                timed.extend([(later, cancel.clone()), (later, create)]);
+                timed.push((later, cancel(watch_id)));
+                watch_id = DUPLICATE_WATCH_IDS[1 + usize::from(repeats_ids)];
+                timed.push((later, create(watch_id)));
             }
-            timed.push((listening / 2, cancel));
+            timed.push((listening / 2, cancel(watch_id)));
         }
     }
     for number in (0..PROGRESS_REQUESTS).filter(|_| options.progress) {

@@ -65,6 +65,8 @@ struct ClientRunner {
     /// revision that the previous watch received.
     resume_at: Option<i64>,
     revisions: SeenRevisions,
+    /// The latest attempt at each copy of the current step, if it sets `in_flight`.
+    copies: BTreeMap<u64, CompletedCall>,
 }
 
 /// Runs all steps of one client. `planned` is the client's index in `plan.clients`. `name` is the client's name in the
@@ -87,6 +89,7 @@ pub async fn run(
         sessions: BTreeMap::new(),
         resume_at: None,
         revisions: SeenRevisions::default(),
+        copies: BTreeMap::new(),
         environment,
     };
     for (position, step) in planned.steps.iter().enumerate() {
@@ -163,13 +166,15 @@ impl ClientRunner {
 
     /// Makes the call that `step` describes, and retries the call if the client has `retry` set. `borrowed` is a token
     /// from another step's login, to be sent instead of the client's own token.
+    ///
+    /// Of several calls in flight, it returns the first with an unexpected outcome, or else the last.
     async fn perform(&mut self, step: &PlanStep, borrowed: Option<ClientToken>) -> CompletedCall {
         let name = step.when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let own_session = borrowed.is_none() && !step.when.anonymous;
         let mut completed = self.attempt(step, borrowed.as_ref()).await;
         let relogin_is_futile = self.sessions.get(name).is_some_and(|s| s.relogin_is_futile);
         let mut attempts = 1;
-        while self.retry && step.when.in_flight.is_none() && attempts < ATTEMPTS_MAX {
+        while self.retry && attempts < ATTEMPTS_MAX {
             let mut pause = RETRY_PAUSE;
             match retry_decision(&step.op, &completed.outcome) {
                 RetryDecision::Accept => break,
@@ -207,13 +212,19 @@ impl ClientRunner {
         {
             session.relogin_is_futile = true;
         }
-        completed
+        let mut copies = Vec::from_iter(std::mem::take(&mut self.copies).into_values());
+        let is_unmet =
+            |it: &CompletedCall| step.when.expect.is_some_and(|e| !e.met_by(&it.outcome));
+        match copies.iter().position(is_unmet) {
+            Some(unmet) => copies.swap_remove(unmet),
+            None => copies.pop().unwrap_or(completed),
+        }
     }
 
     /// Makes one attempt at the step, without retrying, and returns the finished call.
     ///
-    /// A step that sets `in_flight` sends several calls concurrently, but only one is returned. It is the first call
-    /// with an unexpected outcome, or the last call if there is no such call.
+    /// A step that sets `in_flight` sends the copies that have no final outcome yet, and returns the one that needs the most
+    /// before a retry.
     async fn attempt(&mut self, step: &PlanStep, borrowed: Option<&ClientToken>) -> CompletedCall {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
@@ -258,14 +269,16 @@ impl ClientRunner {
             CallTransport::Grpc
         };
         if let Some(count) = when.in_flight {
-            let mut all = self.caller.call_many(transport, call, count).await;
+            let decision = |it: &CompletedCall| retry_decision(call.op, &it.outcome);
+            let is_due =
+                |it: &u64| self.copies.get(it).map(decision) != Some(RetryDecision::Accept);
+            let offsets = Vec::from_iter((0..count).filter(is_due));
+            let all = self.caller.call_many(transport, call, &offsets).await;
             all.iter()
                 .for_each(|it| self.revisions.observe(call.op, &it.outcome));
-            let unmet = all.iter().position(|completed| {
-                when.expect
-                    .is_some_and(|expected| !expected.met_by(&completed.outcome))
-            });
-            return all.swap_remove(unmet.unwrap_or(all.len() - 1));
+            self.copies.extend(offsets.into_iter().zip(all));
+            let worst = self.copies.values().max_by_key(|it| decision(it));
+            return worst.expect("`in_flight` is at least 1").clone();
         }
         let completed = self.caller.call_over(transport, call).await;
         self.revisions.observe(call.op, &completed.outcome);
@@ -344,11 +357,13 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
         sessions: BTreeMap::new(),
         resume_at: None,
         revisions: SeenRevisions::default(),
+        copies: BTreeMap::new(),
         environment: Arc::clone(&environment),
     };
     for step in &plan.setup {
         let (mut step, mut maybe_done) = (step.clone(), false);
         loop {
+            let delayed = environment.injected_delay();
             let completed = client.attempt(&step, None).await;
             match &completed.outcome {
                 Outcome::Ok(_) => {
@@ -378,9 +393,11 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
                 }
                 outcome => {
                     maybe_done |= matches!(outcome, Outcome::Unknown { .. });
-                    // The step's own timeout may be too short for the plan's network and disks.
+                    // The step's own timeout may be too short for the plan's network, disks and windows.
                     let timeout_ms = step.when.timeout_ms.unwrap_or(TIMEOUT_MS);
-                    step.when.timeout_ms = Some(timeout_ms.max(limits.response_ms));
+                    let delayed = environment.injected_delay().saturating_sub(delayed);
+                    let delayed_ms = u64::try_from(delayed.as_millis()).unwrap_or(0);
+                    step.when.timeout_ms = Some(timeout_ms.max(limits.response_ms) + delayed_ms);
                 }
             }
             if is_overdue() {

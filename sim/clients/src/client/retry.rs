@@ -6,7 +6,7 @@
 
 use gatehouse_judge::record::{Op, Outcome};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RetryDecision {
     /// Accept the outcome and do not retry.
     Accept,

@@ -37,7 +37,7 @@ pub use audit::AuditLevel;
 pub use bug_entries::{
     BUG_ENTRIES, BugEntry, ShowingScenario, absent_bugs, check_bug_name, select_bugs,
 };
-pub use check::{MEMBERS_MAX, PlanError};
+pub use check::{MEMBERS_MAX, NAME_BYTES_MAX, PlanError};
 pub(crate) use check::{TIME_MS_MAX, TXN_OPS_MAX};
 pub use cost::NetworkAndDiskLoadEstimate;
 pub use etcd::{EtcdLimit, InjectedStall, Stall};

@@ -5,7 +5,7 @@ use gatehouse_judge::input_file;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-/// Maximum size of a plan file, in bytes. It is far above the size of any plan that [`Plan::check`] accepts.
+/// Maximum size of a plan file, in bytes. [`Plan::check`] limits the steps to less.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// An error from reading a plan file.

@@ -57,4 +57,5 @@ fn check_cluster(
     members::etcd_cluster::check(indexed, log, findings);
     members::etcd_hashes::check(indexed, log, findings);
     errors::etcd_timeouts::check(indexed, log, findings);
+    access::etcd_alarms::mark_findings(log, findings);
 }

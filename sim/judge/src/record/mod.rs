@@ -299,6 +299,14 @@ impl History {
         self.events.push(Event { at_us, what });
     }
 
+    /// Replaces the finding with which a finished history ends.
+    pub fn replace_finding(&mut self, finding: Verdict) {
+        let last = self.events.last_mut().map(|event| &mut event.what);
+        if let Some(HistoryEventKind::Over { failure }) = last {
+            *failure = Some(Box::new(finding));
+        }
+    }
+
     /// Returns the finding with which the history ends, or `ok`.
     pub(crate) fn recorded_finding(&self) -> Verdict {
         self.end()
@@ -580,6 +588,9 @@ pub enum HistoryEventKind {
         stage: CallStage,
         /// The member that has committed or applied the entry, or else the member of the call.
         member: u64,
+        /// Before a chunk, the highest log index that the member has made visible.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        index: Option<std::num::NonZeroU64>,
     },
 }
 

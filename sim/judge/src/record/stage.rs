@@ -18,8 +18,8 @@ pub enum CallStage {
     Applied,
     /// The client has got the response. For a stream, that is the confirmation that it is open.
     Answered,
-    /// The member is about to read a further chunk of a RangeStream, or any chunk of a backup. Only a call that is held there
-    /// has this stage, before and after each hold.
+    /// The member is about to read a further chunk of a RangeStream, or any chunk of a backup. Only a call that a hold or
+    /// an order names has this stage.
     Streaming,
 }
 

@@ -4,7 +4,7 @@ use crate::record::{
     Compare, Grant, GrantKind, LeaseExpiryDetails, Op, Outcome, ReceivedWatchEvent,
     RefreshedOrExpiredToken, Reply, ReturnedKeyValue, V2Ask, WatchCallResult, WatchRequest,
 };
-use crate::support::abbreviate::abbreviated;
+use crate::support::abbreviate::{abbreviated, one_line};
 use crate::text::Text;
 use serde_json::json;
 
@@ -96,7 +96,7 @@ pub fn describe_op(op: &Op) -> String {
             revision: revision @ (..=-1 | 1..),
             ..
         } => json!({ "revision": revision }),
-        _ => return describe_without_options(op),
+        _ => return one_line(&describe_without_options(op)),
     };
     let given = options
         .as_object()
@@ -106,7 +106,8 @@ pub fn describe_op(op: &Op) -> String {
     let given: Vec<String> = given
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
-    format!("{} [{}]", describe_without_options(op), given.join(" "))
+    let text = one_line(&describe_without_options(op));
+    format!("{text} [{}]", given.join(" "))
 }
 
 fn describe_without_options(op: &Op) -> String {

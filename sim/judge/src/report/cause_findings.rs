@@ -109,6 +109,17 @@ impl CheckFindings {
         self.add_with_headline(detailed, headline, verdict);
     }
 
+    /// Appends `detail` to the signature of each finding of `causes` that involves one of `calls`.
+    pub(crate) fn add_detail(&mut self, causes: &[ViolationCause], calls: &[u64], detail: &str) {
+        for (_, it) in &mut self.list {
+            if causes.iter().any(|cause| cause.signature == it.signature)
+                && it.calls.iter().any(|call| calls.contains(call))
+            {
+                it.signature.extend(["/", detail]);
+            }
+        }
+    }
+
     pub(crate) fn add_undecided(&mut self, verdict: Verdict) {
         self.list.push((None, verdict));
     }
@@ -122,8 +133,17 @@ impl CheckFindings {
     /// Returns the result. It includes any failure that the run itself recorded at the end of `history`.
     pub(crate) fn into_diagnosis(mut self, history: &History) -> Diagnosis {
         let ending = history.recorded_finding();
+        // A wrong response is one finding, even if its step expects another.
+        let is_explained = ending.property() == Some(Property::Scenario)
+            && self.list.iter().any(|(_, it)| {
+                let revealing = it.subjects.calls.first();
+                it.impact.is_some() && revealing.is_some_and(|call| ending.calls.contains(call))
+            });
         for cause in [causes::MEMBERS_DISAGREE, causes::UNMET_EXPECTATION] {
-            if ending.property() == Some(cause.property) && ending.kind == VerdictKind::Violation {
+            if ending.property() == Some(cause.property)
+                && ending.kind == VerdictKind::Violation
+                && !is_explained
+            {
                 self.add(cause, ending.clone());
             }
         }

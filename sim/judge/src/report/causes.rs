@@ -84,7 +84,7 @@ pub(crate) const DETAILS: &[(&str, &[&str])] = &[
     ("order/none/rejected-write-applied", &["unreadable-revision"]),
     ("watch/wrong-events", &["missing-put missing-deletion before-start out-of-order unexpected previous-value", "? compacted", "? overdue"]),
     ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),
-    ("watch/wrong-response", &["duplicate-id not-open not-cancelled compact-revision header metadata"]),
+    ("watch/wrong-response", &["duplicate-id refusal-id not-open not-cancelled compact-revision header metadata"]),
     ("watch/wrong-end", &["? overdue"]),
     ("members/wrong-response", &["accepted rejected list alarms id leader term index learner size quota hash"]),
     ("lease/wrong-keys", &["? missing-key"]),
@@ -93,7 +93,7 @@ pub(crate) const DETAILS: &[(&str, &[&str])] = &[
 ];
 
 /// The details that can end any signature.
-const CONTEXTS: &str = "after-snapshot after-fault";
+const CONTEXTS: &str = "after-snapshot after-fault during-alarm";
 
 /// Returns whether `prefix` is `signature`, or its beginning up to a slash.
 pub fn covers(prefix: &str, signature: &str) -> bool {

@@ -3,6 +3,7 @@
 
 use crate::record::calls::Call;
 use crate::record::{History, Op, Outcome, calls};
+use crate::support::abbreviate::one_line;
 use crate::verdict::Verdict;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -67,9 +68,9 @@ impl VerdictSummary {
 
 impl fmt::Display for VerdictSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.headline)?;
+        f.write_str(&one_line(&self.headline))?;
         for (label, text) in &self.details {
-            write!(f, "\n    {:9} {text}", format!("{label}:"))?;
+            write!(f, "\n    {:9} {}", format!("{label}:"), one_line(text))?;
         }
         Ok(())
     }

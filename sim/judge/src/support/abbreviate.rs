@@ -1,4 +1,4 @@
-//! Shortens error messages that quote long input.
+//! Shortens and escapes messages that quote input.
 
 /// Maximum length of a word, in characters. Paths are words too.
 const WORD_CHARS_MAX: usize = 240;
@@ -10,7 +10,7 @@ const LINE_CHARS_MAX: usize = 1_200;
 const CONTEXT_CHARS: usize = 60;
 
 /// Returns `message` without the middle of its very long words and lines. Of a source line that is quoted above a line
-/// of `^` marks, as in TOML's errors, only the part around the first mark is kept.
+/// of `^` marks, as in TOML's errors, only the part around the first mark is kept. Control characters are escaped.
 pub fn abbreviated(message: &str) -> String {
     let mut lines = Vec::from_iter(message.split('\n').map(str::to_owned));
     for at in 1..lines.len() {
@@ -18,13 +18,21 @@ pub fn abbreviated(message: &str) -> String {
             (lines[at - 1], lines[at]) = (source, marks);
         }
     }
-    let shorten = |line: &String| {
-        let words = line
-            .split(' ')
-            .map(|word| without_middle(word, WORD_CHARS_MAX));
-        without_middle(&Vec::from_iter(words).join(" "), LINE_CHARS_MAX)
-    };
-    Vec::from_iter(lines.iter().map(shorten)).join("\n")
+    Vec::from_iter(lines.iter().map(|line| one_line(line))).join("\n")
+}
+
+/// Like [`abbreviated`], for a text whose line breaks can come only from its input, and are escaped too.
+pub fn one_line(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character.is_control() && character != '\t' {
+            true => escaped.extend(character.escape_debug()),
+            false => escaped.push(character),
+        }
+    }
+    let words = escaped.split(' ');
+    let words = words.map(|word| without_middle(word, WORD_CHARS_MAX));
+    without_middle(&Vec::from_iter(words).join(" "), LINE_CHARS_MAX)
 }
 
 fn around_mark(source: &str, marks: &str) -> Option<(String, String)> {
@@ -72,6 +80,12 @@ mod tests {
         let column = |line: &str, sought| line.chars().position(|c| c == sought);
         assert_eq!(column(source, 'o'), column(marks, '^'), "{message}");
         assert!(message.len() < 400, "{message}");
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        assert_eq!(one_line("a\x1b[31m\nok"), r"a\u{1b}[31m\nok");
+        assert_eq!(abbreviated("a\x1b\nb"), "a\\u{1b}\nb");
     }
 
     #[test]

@@ -14,7 +14,6 @@ use gatehouse_sim::plan::{self, Plan, scenarios};
 use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, plan_hash};
 use gatehouse_sim::run_name::{SimulationRunId, generated};
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 pub(super) enum StoredPlan {
@@ -29,13 +28,14 @@ pub(super) enum StoredPlan {
 pub(super) fn find_plan(file: &Path, header: &Header) -> Option<StoredPlan> {
     find_plan_with_hash(file, header, header.plan_hash.as_deref()).or_else(|| {
         let plan = (header.was_upgraded).then(|| find_plan_with_hash(file, header, None))??;
-        let _ = writeln!(
-            std::io::stderr(),
-            "warning: {}: an earlier release wrote it, and its plan may have changed",
-            file.display()
-        );
+        print_stderr(&format!("warning: {}", unverified_plan(file)));
         Some(plan)
     })
+}
+
+fn unverified_plan(file: &Path) -> String {
+    let file = file.display();
+    format!("{file}: an earlier release wrote it, and its plan may have changed")
 }
 
 fn find_plan_with_hash(file: &Path, header: &Header, hash: Option<&str>) -> Option<StoredPlan> {
@@ -131,6 +131,13 @@ pub(crate) fn resolve(
     }
     args.general |= header.general;
     let name: SimulationRunId = header.run_name().parse().map_err(|it: String| usage(&it))?;
+    let hash = header.plan_hash.as_deref();
+    if hash.is_none() || find_plan_with_hash(&file, &header, hash).is_none() {
+        args.doubt = Some(format!(
+            "{}; name a plan file and --seed instead",
+            unverified_plan(&file)
+        ));
+    }
     let missing = "its plan is missing or has changed; name a plan file and --seed instead";
     (selection.what, selection.seed) =
         match find_plan(&file, &header).ok_or_else(|| usage(missing))? {

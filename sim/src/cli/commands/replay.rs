@@ -10,7 +10,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::member_states;
 use crate::cli::report_directory::keep_plan;
 use gatehouse_judge::verdict::Verdict;
-use gatehouse_sim::run::run;
+use gatehouse_sim::run::{Evidence, run};
 use std::io::Write;
 use std::time::Duration;
 
@@ -43,14 +43,13 @@ pub(crate) fn execute(
     for bug in bugs {
         let mut spec = selected.spec(&args, bug);
         spec.options.inspect_at = until;
-        let run = run(&spec.plan, spec.seed, &spec.options);
-        if run.notes.variation != spec.plan.variation {
-            let (seed, wanted, name) = (run.seed, &spec.plan.variation, run.name());
-            let warning = format!(
-                "run {seed}{wanted} ends before its last branch or delay point, or lacks that member, so it is the same as run {name}"
-            );
-            report.warn(&warning, ExitStatus::Success);
-        }
+        let (mut run, mut evidence) = (
+            run(&spec.plan, spec.seed, &spec.options),
+            Evidence::default(),
+        );
+        evidence.add_doubt(args.doubt.clone());
+        evidence.check_run(&spec, &mut run);
+        evidence.conclude(&spec, &mut run, || selected.own_seeds());
         name = selected.name(&run.name());
         let history = report.add_run(&run, &name)?;
         if let Some(history) = history {

@@ -135,8 +135,21 @@ fn add_histories(
         if name.to_string_lossy().ends_with(RESULTS_SUFFIX) || has_search && is_known {
             continue;
         }
-        // This is a replay or a minimised plan of the search, or is left from an earlier search.
-        if has_search && !is_replaced && name.to_string_lossy().starts_with("fuzz-") {
+        // This is a replay or a minimised plan of the search, or is left from an earlier search. Only a failure that
+        // would otherwise go unnoticed counts.
+        let is_unnoticed = |history: History| {
+            let run = (&history.header.scenario, history.header.seed);
+            let has_passed = history.header.variation.is_empty()
+                && campaign
+                    .clean_runs()
+                    .any(|it| (&it.scenario, it.seed) == run);
+            !has_passed && history.header.bug.is_none() && verdict_of(&history).is_failure()
+        };
+        if has_search
+            && !is_replaced
+            && name.to_string_lossy().starts_with("fuzz-")
+            && !(has_search_passed && load_history(&file).is_ok_and(is_unnoticed))
+        {
             if has_search_passed {
                 let file = file.display();
                 print_stderr(&format!("skipping {file}: the fuzz results do not list it"));

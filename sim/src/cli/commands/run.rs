@@ -2,20 +2,20 @@
 
 use super::baseline::BaselineComparison;
 use super::reporter::RunReporter;
-use super::selection::load;
+use super::selection::{load, own_seeds};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::keep_plan;
-use crate::cli::seed_args::SeedArgs;
+use crate::cli::seed_args::{SeedArgs, SeedSequence};
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::quoting::quoted;
-use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};
+use gatehouse_sim::run::{Evidence, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_sim::run_name;
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -66,28 +66,63 @@ pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
     }
 }
 
-/// Returns the runs to execute: one for each combination of scenario, seed and selected planted bug, if any. Each run
-/// is paired with the path of its scenario file.
-fn run_specs(
-    scenarios: &[Scenario],
-    seed_args: &SeedArgs,
-    args: &ValidatedArgs,
-) -> Vec<(PathBuf, RunSpec)> {
-    let mut work = Vec::new();
-    for bug in args.bug_runs() {
-        let options = args.options(bug);
-        for scenario in scenarios {
-            for seed in seeds(seed_args, scenario) {
-                let spec = RunSpec {
-                    plan: Arc::clone(&scenario.plan),
-                    seed,
-                    options: options.clone(),
-                };
-                work.push((scenario.file.clone(), spec));
+/// The runs of a command: one for each combination of planted bug, scenario and seed. They are numbered, and not listed,
+/// because there can be millions.
+struct Work<'w> {
+    /// The options and the scenario of each series of runs, with the number of the first run after it.
+    series: Vec<(RunOptions, &'w Scenario, usize)>,
+    seed_args: &'w SeedArgs,
+    is_backwards: bool,
+    count: usize,
+}
+
+impl<'w> Work<'w> {
+    fn new(scenarios: &'w [Scenario], seed_args: &'w SeedArgs, args: &ValidatedArgs) -> Work<'w> {
+        let (mut series, mut count) = (Vec::new(), 0);
+        for bug in args.bug_runs() {
+            let options = args.options(bug);
+            for scenario in scenarios {
+                let given = seed_args
+                    .given()
+                    .map(|it| SeedSequence::of(&it, None).count);
+                count += given.unwrap_or(scenario.plan.seeds.len().max(1));
+                series.push((options.clone(), scenario, count));
             }
         }
+        let is_backwards = args.backwards;
+        Work {
+            series,
+            seed_args,
+            is_backwards,
+            count,
+        }
     }
-    work
+
+    /// Returns the file and the run with `number`, and whether that is the last of its series.
+    fn get(&self, number: usize) -> (&'w Path, RunSpec, bool) {
+        let number = if self.is_backwards {
+            self.count - 1 - number
+        } else {
+            number
+        };
+        let at = self.series.partition_point(|(.., end)| *end <= number);
+        let (options, scenario, end) = &self.series[at];
+        let position = number - self.series[..at].last().map_or(0, |(.., end)| *end);
+        let spec = RunSpec {
+            plan: Arc::clone(&scenario.plan),
+            seed: match self.seed_args.given() {
+                Some(range) => SeedSequence::of(&range, None).at(position),
+                None => seeds(self.seed_args, scenario)[position],
+            },
+            options: options.clone(),
+        };
+        let is_last = if self.is_backwards {
+            position == 0
+        } else {
+            number + 1 == *end
+        };
+        (&scenario.file, spec, is_last)
+    }
 }
 
 /// Loads and runs the scenarios in `files`, or all scenarios if `files` is empty.
@@ -107,27 +142,26 @@ pub(crate) fn execute(
     let races = scenarios.iter().filter(|it| rank(it).is_some());
     // A given file may have the name of a scenario, but another plan.
     let may_be_edited = !files.is_empty();
-    let mut work = run_specs(&scenarios, seed_args, args);
-    if args.backwards {
-        work.reverse();
-    }
-    let (files, work): (Vec<PathBuf>, Vec<RunSpec>) = work.into_iter().unzip();
-    let mut report = RunReporter::new(args, work.len(), None, out)?;
+    let work = Work::new(&scenarios, seed_args, args);
+    let mut report = RunReporter::new(args, work.count, None, out)?;
     // A single scenario is not expected to reach every coverage point.
     report.expects_full_coverage = scenarios.len() > 1;
     report.is_overview = !may_be_edited;
     report.table.captions = races
         .map(|it| (it.plan.name.clone(), it.plan.why.clone()))
         .collect();
-    let (interrupt, mut files) = (InterruptFlag::install()?, files.iter().zip(&work));
-    let (mut stored, mut auth_decisions) = (Ok(()), 0);
-    let (spec_of, is_interrupted) = (|number: usize| work[number].clone(), || interrupt.is_set());
+    let (interrupt, mut evidence) = (InterruptFlag::install()?, Evidence::default());
+    let (mut stored, mut runs, mut auth_decisions) = (Ok(()), 0, 0);
+    let (spec_of, is_interrupted) = (|number: usize| work.get(number).1, || interrupt.is_set());
     let mut comparison = BaselineComparison::new(args, &spec_of, true, &is_interrupted);
     let mut is_decided = false;
-    run_all(&work, args.jobs, |run| {
-        let (file, spec) = files
-            .next()
-            .expect("`run_all` yields one result per requested run, in order");
+    run_each(work.count, spec_of, args.jobs, |mut run| {
+        let (file, spec, is_last) = work.get(runs);
+        runs += 1;
+        evidence.check_run(&spec, &mut run);
+        if is_last {
+            std::mem::take(&mut evidence).conclude(&spec, &mut run, || own_seeds(file));
+        }
         if may_be_edited && let Some(comparison) = &mut comparison {
             comparison.require_whole_plan(&spec.plan, &run);
         }
@@ -143,11 +177,11 @@ pub(crate) fn execute(
         }
     });
     stored?;
-    let (runs, mut least_exit) = (work.len() - files.len(), ExitStatus::Success);
-    if runs < work.len() && !is_decided {
+    let mut least_exit = ExitStatus::Success;
+    if runs < work.count && !is_decided {
         (least_exit, report.is_interrupted) = (ExitStatus::Undecided, true);
         report.warn(
-            &format!("interrupted after {runs} of {} runs", work.len()),
+            &format!("interrupted after {runs} of {} runs", work.count),
             least_exit,
         );
     }

@@ -5,6 +5,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse_check::file_error::with_path;
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_sim::plan::scenarios;
 use serde::Serialize;
 use std::fs::{self, File};
@@ -39,7 +40,7 @@ fn list(args: &ValidatedArgs, out: &mut impl Write) -> Result<(), CommandError> 
     for scenario in &scenarios {
         let plan = &scenario.plan;
         match args.format {
-            OutputFormat::Text => writeln!(out, "{:width$}  {}", plan.name, plan.why)?,
+            OutputFormat::Text => writeln!(out, "{:width$}  {}", plan.name, one_line(&plan.why))?,
             OutputFormat::Json => json_line(
                 out,
                 &ScenarioJsonLine {

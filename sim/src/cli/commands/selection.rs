@@ -66,6 +66,13 @@ impl SelectedPlanAndSeed {
         }
     }
 
+    pub(crate) fn own_seeds(&self) -> Vec<u64> {
+        match &self.source {
+            PlanSource::File(file) => own_seeds(file),
+            PlanSource::Generated(_) => Vec::new(),
+        }
+    }
+
     /// Returns the name of the selected plan's run with the seed and variation `run`.
     pub(crate) fn name(&self, run: &str) -> String {
         match &self.source {
@@ -185,6 +192,12 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
     run.apply_to(Arc::make_mut(&mut scenario.plan));
     check_order(&scenario.plan, args)?;
     Ok(scenario)
+}
+
+/// Returns the seeds that the scenario `file` lists. The name of a run replaces them in the loaded plan.
+pub(super) fn own_seeds(file: &Path) -> Vec<u64> {
+    let loaded = scenarios::from_files(&[file.to_owned()]).unwrap_or_default();
+    loaded.iter().flat_map(|it| it.plan.seeds.clone()).collect()
 }
 
 /// Returns one line for each axis of the matrix, with its values.

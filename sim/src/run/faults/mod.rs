@@ -104,18 +104,32 @@ async fn run_fault(
     drop(pending);
 }
 
-/// Names the faults and stalls of `plan` that its run did not inject, the faults that had no effect, and the windows
+/// A fault, stall or window of a plan that a run lacks.
+pub(super) struct MissedPart {
+    pub(super) name: String,
+    pub(super) reason: &'static str,
+    pub(super) advice: &'static str,
+}
+
+/// Lists the faults and stalls of `plan` that its run did not inject, the faults that had no effect, and the windows
 /// that it did not reach.
-pub(super) fn never_happened(plan: &Plan, notes: &RunDiagnostics) -> Vec<String> {
+pub(super) fn missed_parts(plan: &Plan, notes: &RunDiagnostics) -> Vec<MissedPart> {
     let faults = plan.faults.iter().enumerate();
     let names = faults.filter_map(|(position, fault)| {
-        let reason = match notes.injected_faults.contains(&position) {
-            false => "never happened",
-            true if notes.ineffective_faults.contains(&position) => "had no effect",
+        let (reason, advice) = match notes.injected_faults.contains(&position) {
+            false => ("never happened", "let it begin while the clients run"),
+            true if notes.ineffective_faults.contains(&position) => (
+                "had no effect",
+                "make it longer or aim it at a member that is in use",
+            ),
             true => return None,
         };
-        let (number, kind) = (position + 1, kind_name(fault));
-        Some(format!("fault {number} ({kind}), which {reason}"))
+        let name = format!("fault {} ({})", position + 1, kind_name(fault));
+        Some(MissedPart {
+            name,
+            reason,
+            advice,
+        })
     });
     // A section that selects sites at random may select none.
     let stalls = (0..plan.stalls.len()).filter(|section| {
@@ -127,11 +141,18 @@ pub(super) fn never_happened(plan: &Plan, notes: &RunDiagnostics) -> Vec<String>
                 .iter()
                 .all(|it| plan.stalls[it.section] != *stall)
     });
-    let stalls = stalls.map(|section| format!("stall {}, which never happened", section + 1));
+    let stalls = stalls.map(|section| MissedPart {
+        name: format!("stall {}", section + 1),
+        reason: "never happened",
+        advice: "name a site that this release reaches",
+    });
     let windows = plan.windows.iter().enumerate();
     let windows = windows.filter(|(position, _)| !notes.reached_windows.contains(position));
-    let windows =
-        windows.map(|(at, it)| format!("window {} ({}), which was never reached", at + 1, it.name));
+    let windows = windows.map(|(at, it)| MissedPart {
+        name: format!("window {} ({})", at + 1, it.name),
+        reason: "was never reached",
+        advice: "let a client's call pass it within half of limit_ms",
+    });
     names.chain(stalls).chain(windows).collect()
 }
 

@@ -11,7 +11,7 @@
 //! | `r`, `R` | at the response. A read already waits in its window, where a bug could mix two views |
 
 use gatehouse_clients::plan::{Dependency, HeldAt, Plan, Race, RaceEvent, RaceOrder};
-use gatehouse_judge::record::CallStage;
+use gatehouse_judge::record::{CallStage, Op};
 
 /// A place at which a step can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,7 +163,11 @@ fn of_order(plan: &Plan, race: &Race<'_>, order: &RaceOrder) -> Vec<Condition> {
             }
             _ => {}
         }
-        let is_window = |at: &HeldAt| matches!(at, HeldAt::Window(_)) && !at.holds_entry();
+        // A RangeStream that waited before its first chunk would be denied there. Delays reach those windows.
+        let is_window = |at: &HeldAt| match race.step_of(*event).step.op {
+            Op::Get { in_parts: true, .. } => *at == HeldAt::RangeChunk,
+            _ => matches!(at, HeldAt::Window(_)) && !at.holds_entry(),
+        };
         for window in HeldAt::all().filter(|at| windows && is_window(at)) {
             add(step, Point::At(window), &until);
         }

@@ -131,6 +131,7 @@ impl Holds {
     }
 
     fn record(&self, label: &str, stage: CallStage, member: u64) {
+        let published = self.progress().published.get(&member).copied();
         if let Some(call) = self.progress().step(label).call {
             let step = label.into();
             self.recorder.event(HistoryEventKind::Stage {
@@ -138,6 +139,9 @@ impl Holds {
                 step,
                 stage,
                 member,
+                index: published
+                    .filter(|_| stage == CallStage::Streaming)
+                    .and_then(std::num::NonZeroU64::new),
             });
         }
     }
@@ -251,13 +255,12 @@ impl Holds {
         }
     }
 
-    /// Passes the point before a chunk. If the plan holds the step there, the history gets the time of the chunk.
+    /// Passes the point before a chunk, and records the time of the chunk.
     async fn pass_chunk(self: Arc<Self>, label: String, at: HeldAt) {
         let mut planned = self.conditions.iter().filter(|it| it.planned.is_some());
-        if !planned.any(|it| it.step == label && it.point == Point::At(at)) {
-            return self.pass(&label, Point::At(at)).await;
+        if planned.any(|it| it.step == label && it.point == Point::At(at)) {
+            self.reach(&label, Milestone::Stage(CallStage::Streaming));
         }
-        self.reach(&label, Milestone::Stage(CallStage::Streaming));
         self.pass(&label, Point::At(at)).await;
         self.record(&label, CallStage::Streaming, self.member(&label));
     }

@@ -4,10 +4,10 @@
 use super::liveness::{LivenessCheckTimeouts, RETRY_DELAY};
 use crate::run::context::RunContext;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{Event, HistoryEventKind, Op};
+use gatehouse_judge::record::{Event, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use madsim::runtime::Handle;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -74,11 +74,22 @@ pub(crate) fn check_budget(context: &RunContext) -> Result<(), Verdict> {
     Ok(())
 }
 
+/// Returns the number of Defragment calls that were not refused.
 fn defragmentations(events: &[Event]) -> u64 {
-    let calls = events.iter().filter(|event| {
-        matches!(&event.what, HistoryEventKind::Invoke { op, .. } if **op == Op::Defragment {})
-    });
-    calls.count() as u64
+    let mut calls = BTreeSet::new();
+    for event in events {
+        match &event.what {
+            HistoryEventKind::Invoke { call, op, .. } if **op == Op::Defragment {} => {
+                calls.insert(call)
+            }
+            HistoryEventKind::Return {
+                call,
+                outcome: Outcome::Refused { .. },
+            } => calls.remove(call),
+            _ => continue,
+        };
+    }
+    calls.len() as u64
 }
 
 /// Returns the duration of `events`, and the time for which some call had been open for more than `heartbeat_ms`.
@@ -149,4 +160,34 @@ fn first_busy_part(context: &RunContext, member: u64) -> Option<String> {
 
 fn violation(sentence: String) -> Result<(), Verdict> {
     Err(Verdict::violation(Property::P33, sentence))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_defragmentation_earns_no_syncs() {
+        let invoke = |call| HistoryEventKind::Invoke {
+            call,
+            client: "c".into(),
+            member: 1,
+            token: None,
+            op: Box::new(Op::Defragment {}),
+        };
+        let (code, message) = (
+            "PermissionDenied".into(),
+            "etcdserver: permission denied".into(),
+        );
+        let outcome = Outcome::Refused { code, message };
+        let events = [
+            invoke(1),
+            HistoryEventKind::Return { call: 1, outcome },
+            invoke(2),
+        ];
+        assert_eq!(
+            defragmentations(&events.map(|what| Event { at_us: 0, what })),
+            1
+        );
+    }
 }

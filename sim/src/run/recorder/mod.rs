@@ -67,7 +67,13 @@ const RECORDS_PER_EVENT: usize = 200;
 ///
 /// Further events are dropped and the verdict is "undecided". This bounds memory use and the checker's work. A history
 /// that is read from a file may have more events.
-pub(crate) const EVENTS_MAX: usize = 6_000_000;
+const EVENTS_MAX: usize = 6_000_000;
+
+/// Maximum size of the events of a run. Reads can return the same values any number of times.
+const BYTES_MAX: usize = 512 << 20;
+
+/// Maximum size of one event. Its line in a history file also has the time.
+const EVENT_BYTES_MAX: usize = gatehouse_judge::history_file::LINE_BYTES_MAX - 100;
 
 const _: () = assert!(EVENTS_MAX <= gatehouse_judge::history_file::EVENTS_MAX);
 
@@ -86,8 +92,10 @@ pub(crate) struct RecordedRun {
     pub(crate) calls: u64,
     /// Virtual time of the last event.
     pub(crate) elapsed: Duration,
-    /// Whether events were dropped because there were more than [`EVENTS_MAX`].
-    pub(crate) overflowed: bool,
+    /// Whether the history has become too large, so that all further events are dropped.
+    overflowed: bool,
+    /// Size of the events in a history file.
+    bytes: usize,
     /// The first call whose outcome differed from what the scenario expects.
     pub(crate) unmet_expectation: Option<Verdict>,
     /// The reported failure that takes precedence so far.
@@ -299,7 +307,8 @@ impl HistoryRecorder {
 
 impl RecordedRun {
     pub(crate) fn report(&mut self, failure: impl Into<Option<Verdict>>) {
-        if let Some(failure) = failure.into() {
+        // The probes would misread an incomplete history.
+        if let Some(failure) = failure.into().filter(|_| !self.overflowed) {
             self.finding = std::mem::take(&mut self.finding).or(failure);
         }
     }
@@ -320,17 +329,24 @@ impl RecordedRun {
     }
 
     fn push(&mut self, what: HistoryEventKind) {
-        if self.is_closed {
+        if self.is_closed || self.overflowed {
             return;
         }
-        if self.events.len() >= EVENTS_MAX {
+        let json = event_json(&what);
+        self.bytes += json.len();
+        if self.events.len() >= EVENTS_MAX || self.bytes > BYTES_MAX || json.len() > EVENT_BYTES_MAX
+        {
+            let sentence = format!(
+                "the history has more than {EVENTS_MAX} events, {BYTES_MAX} bytes, or {EVENT_BYTES_MAX} bytes in one event; \
+                 use fewer calls or smaller values"
+            );
+            self.report(Verdict::undecided(Property::History, sentence));
             self.overflowed = true;
             return;
         }
         let (elapsed, messages) = time_and_message_count();
         self.elapsed = elapsed;
-        self.trace
-            .add_event(nanos(elapsed), messages, &event_json(&what));
+        self.trace.add_event(nanos(elapsed), messages, &json);
         self.events.push(Event {
             at_us: micros(elapsed),
             what,

@@ -194,6 +194,14 @@ impl HistoryRecorder {
             .insert(position);
     }
 
+    pub(crate) fn forget_reached_windows(&self) {
+        self.record().collector.notes.reached_windows.clear();
+    }
+
+    pub(crate) fn has_reached_window(&self) -> bool {
+        !self.record().collector.notes.reached_windows.is_empty()
+    }
+
     pub(crate) fn note_ineffective_fault(&self, number: usize) {
         let notes = &mut self.record().collector.notes;
         notes.ineffective_faults.insert(number);

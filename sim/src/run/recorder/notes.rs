@@ -39,6 +39,10 @@ pub struct RunDiagnostics {
     pub(crate) ineffective_holds: BTreeMap<usize, String>,
     /// The steps whose `expect` this run has not decided, each with a reason.
     pub(crate) undecided: BTreeMap<String, String>,
+    /// The plan's goals that this run has not reached, each with a sentence for the user.
+    pub(crate) missed_goals: BTreeMap<String, String>,
+    /// Whether each step of `[race]` was allowed or its caller denied, by label. Other outcomes are left out.
+    pub(crate) racing_answers: BTreeMap<String, bool>,
     /// The delays that the simulator injected, in the order in which they began. The list has the random delays inside
     /// the server, and the delays and the crash that the plan's `variation` requests.
     pub delays: Vec<InjectedDelay>,

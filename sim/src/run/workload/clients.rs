@@ -51,6 +51,10 @@ impl Workload for ClientWorkload {
     async fn work(&mut self) {
         let context = &self.context;
         if self.is_serving {
+            // A window that the set-up has used up tests nothing about the clients.
+            if self.delays.has_closed() && !context.plan.clients.is_empty() {
+                context.recorder.forget_reached_windows();
+            }
             run_clients_and_faults(context).await;
             context
                 .recorder
@@ -109,6 +113,11 @@ async fn set_up(context: &Arc<RunContext>) -> Result<(), Verdict> {
     match ended.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string()))) {
         Ok(()) => Ok(()),
         Err(SetupFailure::Refused(sentence)) => Err(Verdict::undecided(Property::Setup, sentence)),
+        Err(SetupFailure::Stuck(sentence)) if context.recorder.has_reached_window() => {
+            let advice = "windows also delay the set-up, so lower their `ms` or `chance`";
+            let sentence = format!("{sentence}; {advice}");
+            Err(Verdict::undecided(Property::Setup, sentence))
+        }
         Err(SetupFailure::Stuck(sentence)) => Err(no_progress::finding(context, sentence)),
     }
 }

@@ -17,6 +17,7 @@ mod race;
 mod recovery;
 mod retention;
 mod sending;
+mod size;
 mod snapshot;
 mod transaction;
 mod tuning;
@@ -24,7 +25,7 @@ mod value;
 mod versions;
 mod waits;
 
-pub use value::PlanError;
+pub use value::{NAME_BYTES_MAX, PlanError};
 
 use super::bug_entries::{check_bug_name, select_bugs};
 use super::{ClientSpec, DelayWindow, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
@@ -84,6 +85,7 @@ impl Plan {
         self.check_mirror()?;
         self.check_windows()?;
         self.check_steps()?;
+        self.check_size()?;
         self.check_shows()?;
         self.check_labels()?;
         self.check_race()?;

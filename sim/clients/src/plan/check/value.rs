@@ -1,16 +1,17 @@
 //! Validation of single values, and the error type of plan validation.
 
 use crate::plan::RandomRange;
+use gatehouse_judge::abbreviate::one_line;
 
 /// Maximum value of every duration and every point in time in a plan, in milliseconds of virtual time. The limit also
 /// applies to the length of the whole run.
 pub(crate) const TIME_MS_MAX: u64 = 3_600_000;
 /// Maximum length of a name or label, in bytes.
-const NAME_BYTES_MAX: usize = 100;
+pub const NAME_BYTES_MAX: usize = 100;
 
 /// A validation error: the invalid field of a plan, and the problem with it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field}: {problem}")]
+#[error("{}: {}", one_line(field), one_line(problem))]
 pub struct PlanError {
     /// Path of the invalid field, such as `client "alice", step 3, wait_for`.
     pub field: String,
@@ -36,6 +37,9 @@ pub(super) fn name(field: &str, text: &str) -> CheckResult {
                 text.len()
             ),
         );
+    }
+    if text.contains(char::is_control) {
+        return invalid(field, "must not contain a control character");
     }
     Ok(())
 }

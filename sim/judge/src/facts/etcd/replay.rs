@@ -10,7 +10,7 @@ use crate::model::reply_comparison::{replies_match, replies_match_despite_ties};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
 use crate::record::{CommittedEntry, GetOptions, HistoryEventKind, Op, Reply};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A committed entry, with the result of applying it.
 pub(crate) struct ReplayedEntry<'h> {
@@ -54,7 +54,7 @@ pub(super) fn replay<'h>(timeline: &Timeline<'h>) -> (Vec<ReplayedEntry<'h>>, Ve
     let mut entries: Vec<ReplayedEntry<'h>> = entries.collect();
     let mut waiting = proposals(timeline);
     let (mut state, mut states) = (ClusterState::default(), Vec::new());
-    let mut forced = timeline.new_cluster();
+    let (mut forced, mut added) = (timeline.new_cluster(), BTreeSet::new());
     for position in 0..entries.len() {
         states.push(state.clone());
         let (entry, later) = entries[position..]
@@ -67,7 +67,8 @@ pub(super) fn replay<'h>(timeline: &Timeline<'h>) -> (Vec<ReplayedEntry<'h>>, Ve
         let Some(logged) = entry.op else { continue };
         entry.refusal = state.decide(entry.committed, logged).err();
         entry.is_executed = entry.refusal.is_none();
-        if let Some(chosen) = choose(&waiting, entry, later, &state) {
+        added.extend(state.members.keys());
+        if let Some(chosen) = choose(&waiting, entry, later, &state, &added) {
             let call = waiting.remove(chosen).call;
             entry.call = Some(call.number);
             entry.op = Some(call.op.place().map_or(call.op, |_| logged));
@@ -112,12 +113,14 @@ fn proposals<'h>(timeline: &Timeline<'h>) -> Vec<Proposal<'h>> {
     proposals.collect()
 }
 
-/// Returns the position in `waiting` of the call that `entry` belongs to. `state` is the state before the entry.
+/// Returns the position in `waiting` of the call that `entry` belongs to. `state` is the state before the entry, and
+/// `added` are the machines that have ever been members.
 fn choose(
     waiting: &[Proposal<'_>],
     entry: &ReplayedEntry<'_>,
     later: &[ReplayedEntry<'_>],
     state: &ClusterState,
+    added: &BTreeSet<u64>,
 ) -> Option<usize> {
     let logged = entry.op?;
     let sent = waiting.iter().enumerate();
@@ -142,7 +145,10 @@ fn choose(
         } else {
             3
         };
-        Some((rank, call.ended, position))
+        // A call for such a machine has an entry without it only if its client did not know the ID yet.
+        let names_other = proposal.logged != *logged
+            && matches!(call.op, Op::AlarmRaise { of } | Op::AlarmDisarm { of } if added.contains(of));
+        Some((names_other, rank, call.ended, position))
     });
     ranked.min().map(|(.., position)| position)
 }

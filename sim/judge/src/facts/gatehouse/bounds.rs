@@ -235,10 +235,15 @@ pub(crate) fn log_position(
     let index = served.index;
     let is_local = match call.op {
         Op::Login { .. } => true,
-        // With auth enabled, a member needs a quorum to serve a backup.
-        Op::Snapshot {} => !log
-            .entry(index)
-            .is_some_and(|entry| entry.applied.auth_enabled),
+        // With auth enabled, a member needs a quorum to start a backup, but none to end it. The start takes two
+        // evaluations.
+        Op::Snapshot {} => {
+            let start_index = match call.is_refused() && call.evaluations > 2 {
+                true => call.previous_served_index,
+                false => index,
+            };
+            !(log.entry(start_index)).is_some_and(|entry| entry.applied.auth_enabled)
+        }
         _ => call.is_serializable(),
     };
     (call.reveals_state() && !is_local).then_some(LinearizationPoint { index, after: true })

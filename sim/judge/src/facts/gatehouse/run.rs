@@ -33,6 +33,8 @@ pub(crate) struct ClientCall<'h> {
     pub(crate) served: Option<ServingMemberAndLogIndex>,
     /// Log index of the last evaluation, or 0. For an Observe call, it is the index at which its watch was opened.
     pub(crate) last_served_index: u64,
+    /// Log index of the evaluation before the last, or 0.
+    pub(crate) previous_served_index: u64,
     /// Time of the last evaluation, or of the request.
     pub(crate) last_served_us: u64,
     /// Number of times that a member evaluated this call against its own state. The number is above 1 if the member
@@ -236,6 +238,7 @@ impl<'h> ClientCallTable<'h> {
             has_jwt: token.is_some_and(|login| self.signed.contains_key(&login)),
             served: None,
             last_served_index: 0,
+            previous_served_index: 0,
             last_served_us: call.sent_us,
             evaluations: 0,
             proposed: false,
@@ -258,7 +261,7 @@ impl<'h> ClientCallTable<'h> {
             {
                 return;
             }
-            call.last_served_index = index;
+            call.previous_served_index = std::mem::replace(&mut call.last_served_index, index);
             // An Observe call is admitted by its first read. The watch that follows can only end the stream.
             if matches!(call.op, Op::Observe { .. }) && call.evaluations > 1 {
                 return;

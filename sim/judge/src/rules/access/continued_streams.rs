@@ -2,7 +2,7 @@
 //! removed the key of its JWT, or has seen its provider's token expire (P13). `docs/auth.md`: such a call "ends when the
 //! member applies the change".
 //!
-//! A history shows the time of a chunk only if the plan holds the call before it.
+//! A history shows the time of a chunk only if a hold or an order names the call.
 
 use super::stream_access::StreamAccess;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
@@ -25,6 +25,8 @@ struct ContinuedStream {
     /// Number of the event after which the member read the last such chunk.
     event: usize,
     at_us: u64,
+    /// The highest log index that the member had made visible by then. Older histories lack it.
+    visible_index: Option<u64>,
     access: StreamAccess,
 }
 
@@ -32,12 +34,15 @@ impl ContinuedStreamChecker {
     pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> ContinuedStreamChecker {
         let mut streams = BTreeMap::<u64, ContinuedStream>::new();
         for (at, what) in events(evidence.history) {
-            if let HistoryEventKind::Stage { call, stage, .. } = what
+            if let HistoryEventKind::Stage {
+                call, stage, index, ..
+            } = what
                 && *stage == CallStage::Streaming
                 && evidence.run.calls.get(call).is_some_and(|it| it.is_ok())
             {
                 let stream = streams.entry(*call).or_default();
-                (stream.event, stream.at_us) = (at.event, at.at_us);
+                (stream.event, stream.at_us, stream.visible_index) =
+                    (at.event, at.at_us, index.map(u64::from));
             }
         }
         ContinuedStreamChecker(streams)
@@ -77,11 +82,13 @@ impl ContinuedStream {
     /// Describes what should have ended `call` before this chunk, if anything.
     fn missed_end(&self, evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<String> {
         let applied = &evidence.applied_indices;
-        if let Some(index) = self.access.denied_since
-            && let Some(visible) =
-                applied.first_published_beyond(call.member, index.saturating_sub(1))
-            && visible.event < self.event
-        {
+        let is_visible = |index: &u64| match self.visible_index {
+            // A restart can take the member back.
+            Some(visible) => *index <= visible.min(applied.of_member(call.member, self.event)),
+            None => (applied.first_published_beyond(call.member, index.saturating_sub(1)))
+                .is_some_and(|visible| visible.event < self.event),
+        };
+        if let Some(index) = self.access.denied_since.filter(is_visible) {
             return Some(format!("applied the loss of its access at index {index}"));
         }
         let mut states = call.last_served_index..=applied.max_during(call);

@@ -13,6 +13,7 @@
 pub(crate) mod calls_decisions;
 pub(crate) mod cluster_errors;
 pub(crate) mod continued_streams;
+pub(crate) mod etcd_alarms;
 pub(crate) mod etcd_reads;
 pub(crate) mod max_staleness;
 pub(crate) mod running_backups;

@@ -289,7 +289,7 @@ fn last_proposals_applied_us(timeline: &Timeline<'_>) -> BTreeMap<u64, u64> {
 }
 
 fn is_alarm(event: &HistoryEventKind) -> bool {
-    matches!(event, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm"))
+    matches!(event, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm") && entry.decision == "ok")
 }
 
 /// Whether `call` is a membership change that may have gone to the leader.

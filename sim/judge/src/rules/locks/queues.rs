@@ -311,9 +311,16 @@ fn has_own_key(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
             && acquire_target(other.op) == Some((name, lease))
             && other.invoked() < end
             && !was_answered_before
+            && !has_written_nothing(pass.evidence, other)
     };
     pass.model.keys().pair(&place_key(name, lease)).is_some()
         && !pass.evidence.run.calls.values().any(may_have_written)
+}
+
+/// Whether `call` was refused, and the log has accepted no write for it.
+fn has_written_nothing(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
+    let mut entries = evidence.step_entries(call).flatten();
+    call.is_refused() && !entries.any(AgreedLogEntry::is_ok)
 }
 
 /// Whether the user that sent a waiting Lock or Campaign call still has the permissions for that call. The user must be
@@ -392,7 +399,7 @@ fn is_key_leaked(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let mut others = pass.evidence.run.calls.values().filter(same);
     let requested_again = others.any(|other| {
         let has_ended = other.returned().map_or(usize::MAX, |(end, _)| end.event);
-        has_ended > call.sent
+        has_ended > call.sent && !has_written_nothing(pass.evidence, other)
     });
     let entries = pass.evidence.log.entries();
     let mut before = entries.take_while(|entry| entry.first_applied < call.invoked());

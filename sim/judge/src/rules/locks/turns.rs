@@ -17,18 +17,19 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
         .filter(|_| pass.stop_index > evidence.log.end);
     for call in calls.filter(|call| acquire_target(call.op).is_some() && call.outcome.is_some()) {
         let response = evidence.deadlines.response(call.member);
-        let has_joined = evidence
-            .first_step_entry(call)
-            .is_some_and(|it| it.first_applied.event < call.ended);
-        let turn_us = turn_us(pass, call);
+        let joined = (evidence.first_step_entry(call)).map(|it| it.first_applied);
+        let joined_us = joined.filter(|at| at.event < call.ended).map(|at| at.at_us);
+        let has_joined = joined_us.is_some();
+        // A fault can lose the proposal of the key. The call then has no place in the queue before its entry.
+        let is_calm = response.is_calm(call.sent_us, call.ended_us);
+        let since_us = joined_us.filter(|at_us| !response.is_calm(call.sent_us, *at_us));
+        let turn_us = turn_us(pass, call).map(|at_us| at_us.max(since_us.unwrap_or(0)));
         let due_us = turn_us.map(|turn_us| {
             response
                 .due(turn_us)
                 .max(evidence.delivery_due(call, turn_us))
         });
-        // A fault can lose the proposal of the key.
-        let is_waiting = has_joined && !is_unknown_to_member(evidence, call)
-            || response.is_calm(call.sent_us, call.ended_us);
+        let is_waiting = has_joined && !is_unknown_to_member(evidence, call) || is_calm;
         let is_late = is_waiting && due_us.is_some_and(|due_us| due_us < call.ended_us);
         if has_joined
             && matches!(call.outcome, Some(Outcome::Unknown { code, .. }) if code == "DeadlineExceeded")

@@ -98,7 +98,7 @@ fn may_void_password(call: &Call<'_>, watch: &Call<'_>) -> bool {
         ask => *ask == V2Ask::Enable {},
     });
     let has_ended_before = call.ended < watch.sent && call.outcome.and_then(answer).is_some();
-    is_voiding && call.sent < watch.ended && !has_ended_before
+    is_voiding && !call.is_refused() && call.sent < watch.ended && !has_ended_before
 }
 
 /// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.

@@ -71,6 +71,10 @@ pub(super) fn check(
         if response.created && !response.canceled && !open.insert(id) {
             return Some(("duplicate-id", format!("had two watches with the ID {id}")));
         }
+        if response.created && response.canceled && open.contains(&id) {
+            let objection = format!("was refused a watch under the ID {id} of an open watch");
+            return Some(("refusal-id", objection));
+        }
         if !response.events.is_empty() && !open.contains(&id) {
             let objection = format!("received events for the ID {id}, which no open watch had");
             return Some(("not-open", objection));

@@ -20,7 +20,8 @@ use crate::cli::report_directory::{
 };
 use crate::cli::run_log;
 use crate::cli::seed_args::SeedShard;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::property::Property;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::explore::{
     DelaySearchCallbacks, DelaySearchResult, OrderSummary, Schedule, explore_after, explore_orders,
 };
@@ -66,6 +67,11 @@ impl DelaySearchCallbacks for ExploreCommandMonitor<'_> {
             false => ControlFlow::Continue(()),
         }
     }
+
+    fn undecided(&mut self) -> ControlFlow<()> {
+        self.progress.advance(|| format!("; round {}", self.delays));
+        self.interrupt.flow()
+    }
 }
 
 /// Runs the `explore` command. It repeats the selected run with every combination of up to `--delays` injected delays,
@@ -107,9 +113,12 @@ pub(crate) fn execute(
     if let Some((history, failing)) = history.as_ref().zip(failing) {
         store_plan(history, &failing, orders.as_ref(), &mut selected)?;
     }
-    let verdict = verdict(&result, orders.as_ref(), failed.as_ref());
+    let verdict = match &failed {
+        Some(run) => run.verdict.clone(),
+        None => check_evidence(&mut result, orders.as_ref(), (command, args), &spec),
+    };
     if let Some(shard) = shard {
-        finish_shard(shard, verdict, &spec, &mut directory)?;
+        finish_shard(shard, verdict.kind, &spec, &mut directory)?;
     }
     let caveats = result.caveats;
     let output = ExploreCommandJsonOutput {
@@ -126,10 +135,10 @@ pub(crate) fn execute(
         not_tried: not_tried(command, &spec),
         schedules,
         complete: result.is_complete,
-        verdict,
-        property: failed
-            .as_ref()
-            .and_then(|run| run.verdict.property.as_deref()),
+        answers: (spec.plan.racing_steps()).map(|race| caveats.evidence.answers(race.call.label)),
+        verdict: verdict.kind,
+        property: verdict.property.as_deref(),
+        sentence: &verdict.sentence,
         run: failed.as_ref().map(FinishedRun::name),
         history,
         triage: failed.as_ref().map(triage_of).unwrap_or_default(),
@@ -139,7 +148,7 @@ pub(crate) fn execute(
     print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
     let exit = match (bug, &failed) {
         (Some(_), Some(run)) if run.found_bug() => ExitStatus::Success,
-        (Some(_), None) if result.is_complete => ExitStatus::Violation,
+        (Some(_), None) if verdict.is_ok() => ExitStatus::Violation,
         _ => ExitStatus::of(output.verdict),
     };
     let name = selected.name(&output.run.unwrap_or(spec.seed.to_string()));
@@ -181,7 +190,7 @@ fn search(
         Some(_) => None,
     };
     let mut result = match &orders {
-        Some(orders) if orders.failing.is_some() || !orders.is_complete => {
+        Some(orders) if orders.has_failure || !orders.is_complete => {
             let mut result = DelaySearchResult::default();
             (result.failing, result.caveats) = (orders.failing.clone(), caveats);
             result
@@ -189,6 +198,10 @@ fn search(
         _ => explore_after(caveats, spec, bound, args.jobs, &mut monitor),
     };
     monitor.progress.clear();
+    if let Some(undecided) = orders.as_ref().and_then(|it| it.failing.clone()) {
+        result.failing.get_or_insert(undecided);
+        result.is_complete = false;
+    }
     let orders = orders.map(|it| it.summary);
     let orders = orders.or_else(|| OrderSummary::of_etcd(&spec.plan, &result.orders));
     // The record of an earlier search lacks the outcomes of the steps.
@@ -313,24 +326,40 @@ fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError
     Ok(())
 }
 
-/// Returns the overall verdict of the `explore` command. If a run failed, this is that run's verdict. Otherwise it is
-/// "ok", or "undecided" if the search was interrupted or found nothing to order or delay.
-fn verdict(
-    result: &DelaySearchResult,
+/// Returns the verdict of a search in which every run has passed.
+fn check_evidence(
+    result: &mut DelaySearchResult,
     orders: Option<&OrderSummary>,
-    failed: Option<&FinishedRun>,
-) -> VerdictKind {
-    // A single order is no race. On etcd, it is that of the run without delays.
-    let has_orders = orders.is_some_and(|it| it.reached > 1);
-    match failed {
-        Some(run) => run.verdict.kind,
-        None if result.is_complete
-            && (has_orders || (result.delay_points, result.stall_points) != (0, 0)) =>
-        {
-            VerdictKind::Ok
-        }
-        None => VerdictKind::Undecided,
+    (command, args): (&ExploreArgs, &ValidatedArgs),
+    spec: &RunSpec,
+) -> Verdict {
+    if !result.is_complete {
+        let sentence = format!(
+            "interrupted after {} schedules; --resume continues the search",
+            result.passed
+        );
+        return Verdict::undecided(Property::Coverage, sentence);
     }
+    // The orders on etcd are only counted.
+    let (evidence, orders) = (
+        &mut result.caveats.evidence,
+        orders.filter(|_| args.etcd.is_none()),
+    );
+    evidence.add_doubt(args.doubt.clone());
+    let has_points = (result.delay_points, result.stall_points) != (0, 0);
+    // A single order is no race.
+    let has_orders = orders.is_some_and(|it| it.reached > 1);
+    if !has_points && (!has_orders || (command.delays, command.crashes) != (0, 0)) {
+        let sentence = "the race has no message or delay window; check the labels in [race]. A plan with [mirror] or \
+                        [greedy] cannot be explored";
+        evidence.add_doubt([sentence.to_owned()]);
+    }
+    evidence.add_doubt(orders.and_then(orders::unreached));
+    // Otherwise, the runs of other shards or of an earlier search may have had the other answer.
+    if orders.is_some() || command.shard.is_none() && !command.resume {
+        evidence.require_race(spec);
+    }
+    evidence.verdict()
 }
 
 fn open_log(

@@ -16,6 +16,16 @@ pub(super) fn count(orders: &OrderSummary, is_on_etcd: bool) -> String {
     }
 }
 
+/// Says that some orders were not reached, if that is so.
+pub(super) fn unreached(orders: &OrderSummary) -> Option<String> {
+    let (order, reason) = orders.unreached.first_key_value()?;
+    Some(format!(
+        "only {} of {} orders were reached, for example not {order}, because {reason}; use three members, send the \
+         change to the leader, and remove the faults, windows and waits that hold up the two steps",
+        orders.reached, orders.possible
+    ))
+}
+
 /// Prints the meaning of the letters, and the orders that are of interest.
 pub(super) fn print_details(out: &mut impl Write, orders: &OrderSummary) -> io::Result<()> {
     let letters = "skcarKCAR".chars();

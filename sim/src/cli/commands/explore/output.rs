@@ -10,11 +10,12 @@ use crate::cli::output::{json_line, print_wrapped};
 use crate::cli::seed_args::SeedShard;
 use gatehouse_clients::findings::Triage;
 use gatehouse_clients::plural::counted;
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::explore::OrderSummary;
 use gatehouse_sim::report::race;
-use gatehouse_sim::run::FinishedRun;
+use gatehouse_sim::run::{AnswerCounts, FinishedRun};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -38,8 +39,11 @@ pub(super) struct ExploreCommandJsonOutput<'e> {
     /// Number of runs with delays, crashes or stalls, and of the run without any.
     pub(super) schedules: usize,
     pub(super) complete: bool,
+    /// The answers to the call of the race, in the runs of this command.
+    pub(super) answers: Option<AnswerCounts>,
     pub(super) verdict: VerdictKind,
     pub(super) property: Option<&'e str>,
+    pub(super) sentence: &'e str,
     /// Value to pass to `replay --seed` to repeat the failing run. `None` if no run failed.
     pub(super) run: Option<String>,
     pub(super) history: Option<PathBuf>,
@@ -68,6 +72,16 @@ pub(super) fn print_result(
             write!(out, "{}: ", selected.name(&output.seed.to_string()))?;
             print_bound(out, output, command.shard, args.etcd.is_some())?
         }
+    }
+    if let Some(AnswerCounts {
+        allowed, denied, ..
+    }) = output.answers.filter(|_| failed.is_none())
+    {
+        let allowed = counted(allowed, "run");
+        writeln!(
+            out,
+            "    the call was allowed in {allowed}, and denied in {denied}"
+        )?;
     }
     for note in output
         .notes
@@ -104,6 +118,7 @@ fn print_failure(
                 return orders::print_details(out, orders);
             }
             None if is_on_etcd => writeln!(out, "{count}")?,
+            None if failed > 0 => writeln!(out, "{count}, and {failed} undecided")?,
             None => writeln!(out, "{count}, and all passed")?,
         }
     }
@@ -149,17 +164,10 @@ fn print_bound(
         delay_points,
         ..
     } = output;
-    if !output.complete {
-        return writeln!(
-            out,
-            "undecided: interrupted after {schedules} schedules; --resume continues the search"
-        );
-    }
     if output.verdict == VerdictKind::Undecided {
-        return writeln!(
+        return print_wrapped(
             out,
-            "undecided: the race has no message or delay window; check the labels in [race]. A plan with [mirror] or \
-             [greedy] cannot be explored"
+            format_args!("undecided: {}", one_line(output.sentence)),
         );
     }
     let shard = shard

@@ -1,10 +1,10 @@
-//! Tests of a RangeStream that ends with an error after its first chunk.
+//! Tests of a RangeStream whose access changes after its first chunk.
 
-use super::assert_passes;
 use super::generated::assert_rejected;
 use super::script::*;
+use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{History, HistoryEventKind, Op};
+use crate::record::{CallStage, History, HistoryEventKind, Op};
 
 #[derive(Clone, Copy)]
 struct Read {
@@ -73,6 +73,30 @@ fn range_stream_may_end_only_with_the_error_of_a_change_during_the_call() {
                     assert_rejected(&history, &format!("{change:?} {error:?}"), bits);
                 }
             }
+        }
+    }
+}
+
+#[test]
+fn range_stream_gets_no_chunk_once_a_revocation_is_visible() {
+    for is_visible in [false, true] {
+        let (mut script, root) = TestHistoryBuilder::with_auth();
+        let alice = script.log_in("alice", 1, "alice", "old");
+        let op = serde_json::json!({"do": "get", "key": "/app/", "range_end": "/app0", "in_parts": true});
+        let call = script.invoke("alice", 1, Some(alice), serde_json::from_value(op).unwrap());
+        let answer = script.serve(call, script.index());
+        script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+        script.push(HistoryEventKind::Stage {
+            call,
+            step: "read".into(),
+            stage: CallStage::Streaming,
+            member: 1,
+            index: std::num::NonZeroU64::new(script.index() - u64::from(!is_visible)),
+        });
+        script.respond(call, answer);
+        match is_visible {
+            true => assert_violates(&script.history(), "P13", &[call], &["a further chunk"]),
+            false => assert_passes(&script.history()),
         }
     }
 }

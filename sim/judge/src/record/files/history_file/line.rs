@@ -258,12 +258,13 @@ impl EventLine {
             EventKind::Reported => take!(E::Reported { call, cluster }),
             EventKind::Committed => take!(E::Committed { entry }),
             EventKind::Reached => take!(E::Reached { member, index; snapshot or default }),
-            EventKind::Stage => take!(E::Stage {
-                call,
-                step,
-                stage,
-                member
-            }),
+            EventKind::Stage => E::Stage {
+                call: take_required("call", &mut self.call)?,
+                step: take_required("step", &mut self.step)?,
+                stage: take_required("stage", &mut self.stage)?,
+                member: take_required("member", &mut self.member)?,
+                index: self.index.take().and_then(std::num::NonZeroU64::new),
+            },
             EventKind::Found => return Err("missing field `finding`".to_owned()),
             EventKind::Workload => take!(E::Workload { records }),
             EventKind::Over => E::Over {

@@ -30,8 +30,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// Maximum length of a line, in bytes. It is ten times the largest request that a server accepts.
-pub const LINE_BYTES_MAX: usize = 16 << 20;
+/// Maximum length of a line, in bytes. One watch can receive all that a plan writes.
+pub const LINE_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum number of events in a history file. This is enough for about two million calls. A history of that size takes
 /// about 2 GB of memory when it is loaded.

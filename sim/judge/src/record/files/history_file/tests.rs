@@ -210,7 +210,8 @@ fn snapshot_events() -> Vec<HistoryEventKind> {
         HistoryEventKind::Stage {
             call: 1,
             step: "write".into(),
-            stage: crate::record::CallStage::Checked,
+            stage: crate::record::CallStage::Streaming,
+            index: std::num::NonZeroU64::new(1),
             member: 3,
         },
         HistoryEventKind::AuditLagged {
@@ -687,7 +688,7 @@ fn error_for_missing_file_includes_its_path() {
 
 #[test]
 fn line_over_the_length_limit_is_rejected() {
-    let long = "é".repeat(LINE_BYTES_MAX);
+    let long = "é".repeat(LINE_BYTES_MAX / 2 + 1);
     let text = error(format!("{HEADER}\n{long}\n").as_bytes());
     assert_eq!(
         text,

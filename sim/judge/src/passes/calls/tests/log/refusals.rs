@@ -4,9 +4,12 @@ use super::members::{add_learner, with_learner};
 use super::{Cluster, DENIED, INVALID_TOKEN, ROOT, check, get, put, value, with_lease};
 use crate::live::RuleSet;
 use crate::model::Refusal;
+use crate::property::Property;
 use crate::record::{HistoryEventKind, Outcome};
+use crate::verdict::Verdict;
 use serde_json::{Value, json};
 
+const REJECTED: &str = "token/valid-rejected/login-applied";
 const UNHEALTHY: (&str, &str) = ("Unavailable", "unhealthy cluster");
 const DEADLINE: (&str, &str) = ("DeadlineExceeded", "no answer in time");
 
@@ -357,4 +360,52 @@ fn denial_of_the_watch_of_a_lock_call_is_an_answer() {
         let message = format!("rpc error: code = PermissionDenied desc = etcdserver: {error}");
         cluster.fail(call, ("Unknown", &message)).finds(signature);
     }
+}
+
+#[test]
+fn wrong_refusal_is_one_finding_even_if_its_step_expects_success() {
+    for (offset, signatures) in [
+        (0, REJECTED.to_owned()),
+        (1, format!("{REJECTED} plan/unmet-expectation")),
+    ] {
+        let mut cluster = Cluster::new();
+        let call = cluster.refused(&get("a"), INVALID_TOKEN).calls - offset;
+        let unmet = Verdict::violation(Property::Scenario, String::new());
+        cluster.history.finish(unmet.about(vec![call]));
+        cluster.finds(&signatures);
+    }
+}
+
+#[test]
+fn missing_permission_check_during_an_alarm_has_its_own_signature() {
+    for (op, signature) in [
+        ("alarm-raise", "kv/permission/during-alarm"),
+        ("alarm-disarm", "kv/permission"),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.ok(&json!({"do": "user-add", "user": "u", "password": "p"}));
+        cluster.ok(&json!({"do": op, "of": 1}));
+        cluster.token = Some(
+            cluster
+                .ok(&json!({"do": "login", "user": "u", "password": "p"}))
+                .calls,
+        );
+        let delete = json!({"do": "delete", "key": "a"});
+        let call = cluster.send(&delete);
+        cluster
+            .commit("u", &delete)
+            .answer(call, &json!({"count": 1}))
+            .finds(signature);
+    }
+}
+
+#[test]
+fn entry_without_a_member_belongs_to_the_alarm_call_for_a_spare() {
+    let (mut cluster, disarm) = (Cluster::new(), |of| json!({"do": "alarm-disarm", "of": of}));
+    let [spare, member] = [3, 1].map(|of| cluster.send(&disarm(of)));
+    cluster.commit(ROOT, &disarm(0)).commit(ROOT, &disarm(1));
+    cluster
+        .answer(member, &json!({}))
+        .answer(spare, &json!({}))
+        .finds("");
 }

@@ -84,7 +84,11 @@ fn each_response_on_a_watch_stream_is_checked() {
     let event = |version, lease| json!([{"key": "a", "mod_revision": 3, "create_revision": 2, "version": version, "lease": lease}]);
     let rows = [
         (json!({"revision": 3, "events": event(2, 0)}), ""),
-        (json!({"created": true, "canceled": true}), ""),
+        (
+            json!({"watch_id": -1, "created": true, "canceled": true}),
+            "",
+        ),
+        (json!({"created": true, "canceled": true}), "refusal-id"),
         (json!({"revision": 3, "events": event(1, 0)}), "metadata"),
         (json!({"revision": 3, "events": event(2, 5)}), "metadata"),
         (json!({"revision": 2, "events": event(2, 0)}), "header"),

@@ -1,0 +1,184 @@
+//! Decides whether the runs of a plan have tested what the plan states.
+//!
+//! A plan states its faults, windows, stalls and expectations, that its clients get an answer and change access, and the
+//! steps of its race. Each is a *goal*, which some run must reach. A run's name states its order and its delays, which that run
+//! must have. Without either, the verdict is `undecided`. Generated plans and the cells of the matrix have their own proofs.
+
+use super::batch::RunSpec;
+use super::finished::FinishedRun;
+use super::run;
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunVariation};
+use gatehouse_judge::operations::is_auth_change;
+use gatehouse_judge::property::Property;
+use gatehouse_judge::record::Op;
+use gatehouse_judge::verdict::Verdict;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The goals that a run has missed, each with a sentence that says what to change.
+type MissedGoals = BTreeMap<String, String>;
+
+/// Number of missed goals that a verdict describes.
+const GOALS_SHOWN: usize = 3;
+
+/// The goals that the runs of one plan have reached so far.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// The goals that every run has missed. `None` before the first run.
+    missed: Option<MissedGoals>,
+    /// The reasons for `undecided` that no further run can remove.
+    doubts: Vec<String>,
+    has_failure: bool,
+    /// The plan's own seeds that have been run without a variation.
+    seeds: BTreeSet<u64>,
+    answers: BTreeMap<String, AnswerCounts>,
+}
+
+/// The numbers of runs in which a racing step was allowed, and in which its caller was denied.
+#[derive(Clone, Copy, Debug, Default, serde::Serialize)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the names describe the fields")]
+pub struct AnswerCounts {
+    pub allowed: u64,
+    pub denied: u64,
+}
+
+impl Evidence {
+    /// Adds a run of the plan.
+    pub fn add(&mut self, run: &FinishedRun) {
+        let own = &run.notes.missed_goals;
+        let missed = self.missed.get_or_insert_with(|| own.clone());
+        missed.retain(|goal, _| own.contains_key(goal));
+        for (label, is_allowed) in &run.notes.racing_answers {
+            let counts = self.answers.entry(label.clone()).or_default();
+            counts.allowed += u64::from(*is_allowed);
+            counts.denied += u64::from(!*is_allowed);
+        }
+    }
+
+    /// Returns the answers to the racing step `label`.
+    pub fn answers(&self, label: &str) -> AnswerCounts {
+        self.answers.get(label).copied().unwrap_or_default()
+    }
+
+    /// Adds a reason why the runs prove nothing.
+    pub fn add_doubt(&mut self, sentence: impl IntoIterator<Item = String>) {
+        self.doubts.extend(sentence);
+    }
+
+    /// Returns `ok` if there is no doubt and every goal was reached, and otherwise `undecided`.
+    pub fn verdict(&self) -> Verdict {
+        let missed = self.missed.iter().flat_map(BTreeMap::values);
+        let mut reasons = Vec::from_iter(self.doubts.iter().chain(missed).cloned());
+        if reasons.is_empty() {
+            return Verdict::ok();
+        }
+        let more = reasons.split_off(GOALS_SHOWN.min(reasons.len())).len();
+        reasons.extend((more > 0).then(|| format!("There are {more} more")));
+        Verdict::undecided(Property::Coverage, reasons.join(". "))
+    }
+
+    /// Adds `run`, which `spec` describes, and makes it `undecided` if it has passed without its order or its delays.
+    pub fn check_run(&mut self, spec: &RunSpec, run: &mut FinishedRun) {
+        self.add(run);
+        if spec.plan.variation.is_empty() && spec.plan.seeds.contains(&run.seed) {
+            self.seeds.insert(run.seed);
+        }
+        if let Some(sentence) = missed_variation(&spec.plan, run) {
+            run.set_undecided(Verdict::undecided(Property::Coverage, sentence));
+        }
+        self.has_failure |= !run.verdict.is_ok();
+    }
+
+    /// Makes `last`, the last run of its plan, `undecided` if all runs have passed without reaching some goal.
+    ///
+    /// Any seed can miss a goal by chance, so the seeds that the plan's file lists are tried first.
+    pub fn conclude(
+        mut self,
+        spec: &RunSpec,
+        last: &mut FinishedRun,
+        own_seeds: impl FnOnce() -> Vec<u64>,
+    ) {
+        if self.has_failure || self.verdict().is_ok() {
+            return;
+        }
+        let plan = Arc::new(Plan {
+            variation: RunVariation::default(),
+            ..Plan::clone(&spec.plan)
+        });
+        for seed in own_seeds() {
+            let has_run = self.seeds.contains(&seed) || seed == last.seed && *plan == *spec.plan;
+            if !has_run && !self.verdict().is_ok() {
+                let own = run(&plan, seed, &spec.options);
+                match own.verdict.is_ok() || own.bug.is_some() {
+                    true => self.add(&own),
+                    false => self.add_doubt([format!("the plan's own seed {seed} is not ok")]),
+                }
+            }
+        }
+        last.set_undecided(self.verdict());
+    }
+
+    /// Requires that the change of the race of `spec` decides its call: some run must allow the call, and some run must
+    /// deny it. A run without the change counts too, because the plan's waits can rule out one of the two.
+    pub fn require_race(&mut self, spec: &RunSpec) {
+        use ExpectedOutcome::{Ok, Open};
+        let Some(race) = spec.plan.racing_steps() else {
+            return;
+        };
+        let (call, change, op) = (race.call.label, race.change.label, &race.change.step.op);
+        let AnswerCounts { allowed, denied } = self.answers(call);
+        let expects_success = race.call.step.when.expect.map(|it| matches!(it, Ok | Open));
+        let lacks_allowed = allowed == 0 && (removes_access(op) || expects_success != Some(false));
+        let lacks_denied = denied == 0 && is_auth_change(op) && expects_success != Some(true);
+        if !lacks_allowed && !lacks_denied || !self.verdict().is_ok() {
+            return;
+        }
+        let mut control = Plan::clone(&spec.plan);
+        control.replace_steps(|step| step.when.label.as_deref() == Some(change));
+        let control = run(&Arc::new(control), spec.seed, &spec.options);
+        let is_allowed = control.notes.racing_answers.get(call).copied();
+        if lacks_allowed && is_allowed != Some(true) {
+            self.add_doubt([format!(
+                "\"{call}\" was allowed in no run, not even without \"{change}\"; check its user, its key and the set-up"
+            )]);
+        } else if lacks_denied && is_allowed != Some(false) {
+            self.add_doubt([format!(
+                "\"{call}\" was denied in no run, with or without \"{change}\"; change the access that it uses, or \
+                 give it expect = \"ok\""
+            )]);
+        }
+    }
+}
+
+/// Describes the order or the delay that the name of `run` has, but the run lacks.
+fn missed_variation(plan: &Plan, run: &FinishedRun) -> Option<String> {
+    let obstacle = run.notes.order.as_ref().and_then(|it| it.obstacle.as_ref());
+    // A member that prevents an order has passed it.
+    if let Some((order, obstacle)) = plan.variation.order.as_ref().zip(obstacle)
+        && !obstacle.is_prevented
+    {
+        let reason = &obstacle.reason;
+        return Some(format!(
+            "the run missed the order {order}, because {reason}; `explore` finds the orders of this seed"
+        ));
+    }
+    let (seed, wanted, name) = (run.seed, &plan.variation, run.name());
+    (run.notes.variation != *wanted).then(|| {
+        format!("run {seed}{wanted} ends before its last branch or delay point, or lacks that member, so it is the same as run {name}")
+    })
+}
+
+fn removes_access(op: &Op) -> bool {
+    use Op::{AuthDisable, GrantPermission, GrantRole, RoleAdd, UserAdd};
+    is_auth_change(op)
+        && !matches!(
+            op,
+            AuthDisable {}
+                | GrantPermission { .. }
+                | GrantRole { .. }
+                | RoleAdd { .. }
+                | UserAdd { .. }
+        )
+}

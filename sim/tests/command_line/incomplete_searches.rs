@@ -1,0 +1,51 @@
+//! Tests that `explore` goes on after an undecided run, and passes only a search that has reached all orders.
+
+use super::{json_lines, simulate};
+use serde_json::Value;
+
+/// Explores the plan with `fields`, and returns the exit code and the result.
+fn explore(fields: &str, arguments: &[&str]) -> (Option<i32>, Value) {
+    let report = tempfile::tempdir().unwrap();
+    let path = report.path().join("plan.toml");
+    std::fs::write(&path, format!("version = 1\nname = 'p'\n{fields}")).unwrap();
+    let start = ["explore", path.to_str().unwrap(), "--format", "json"];
+    let output = simulate(report.path(), &[&start, arguments].concat());
+    (output.status.code(), json_lines(&output).remove(0))
+}
+
+#[test]
+fn search_that_misses_an_order_is_undecided() {
+    let plan = "cluster.members = 2\nrace = { from = 'call', until = 'change' }\nsetup = [{ do = 'put', key = 'k' }]
+        client = [{ name = 'a', member = 'follower', steps = [{ do = 'put', key = 'k', label = 'call' }] },
+          { name = 'b', member = 'leader', steps = [{ do = 'put', key = 'k', wait_for_start = 'call', label = 'change' }] }]";
+    let (code, result) = explore(plan, &["--delays", "0"]);
+    assert_eq!(code, Some(5), "{result}");
+    assert!(
+        result["sentence"]
+            .as_str()
+            .unwrap()
+            .contains("orders were reached")
+    );
+    assert!(result["answers"]["allowed"].as_u64().unwrap() > 1);
+}
+
+#[test]
+fn violation_is_found_after_undecided_runs() {
+    // The liveness check cannot log in, so every run is undecided. Only a delay lets the put overtake the deletion.
+    let plan = "cluster.members = 1\nrace = { from = 'delete', until = 'end' }\nliveness = { user = 'root', password = 'wrong' }
+        setup = [{ do = 'user-add', user = 'root', password = 'r' }, { do = 'grant-role', user = 'root', role = 'root' },
+          { do = 'lease-grant', lease = 1, ttl = 600 }]
+        client = [{ name = 'a', steps = [{ do = 'lease-revoke', lease = 1, label = 'delete' }, { do = 'status', label = 'end' }] },
+          { name = 'b', steps = [{ do = 'put', key = 'k', lease = 1, wait_for_start = 'delete', after_ms = 100, expect = 'refused' }] }]";
+    let (code, result) = explore(plan, &[]);
+    assert_eq!(code, Some(1), "{result}");
+}
+
+#[test]
+fn steps_that_do_not_overlap_are_delayed() {
+    let plan = "cluster.members = 1\nrace = { from = 'read', until = 'write' }
+        client = [{ name = 'a', steps = [{ do = 'put', key = 'k', label = 'write' }, { do = 'get', key = 'k', label = 'read' }] }]";
+    let (code, result) = explore(plan, &[]);
+    assert_eq!(code, Some(0), "{result}");
+    assert!(result["delay_points"].as_u64().unwrap() > 0);
+}

@@ -1,0 +1,156 @@
+//! Removes the effect of one part of a passing scenario at a time, and tests that the result is never `ok`.
+
+use super::size::thorough;
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::Op;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict_of;
+use gatehouse_sim::explore::explore_orders;
+use gatehouse_sim::plan::{ExpectedOutcome, Plan, PlanStep, RandomRange, scenarios};
+use gatehouse_sim::run::{Caveats, Evidence, RunOptions, RunSpec, run};
+use std::ops::ControlFlow;
+
+fn spec(plan: Plan) -> RunSpec {
+    RunSpec {
+        seed: plan.seeds.first().copied().unwrap_or(1),
+        plan: plan.into(),
+        options: RunOptions::default(),
+    }
+}
+
+/// Returns the verdict of `run` on the plan's first seed, which its history must repeat.
+fn conclusion(plan: Plan, own_seeds: &[u64]) -> Verdict {
+    let (spec, mut evidence) = (spec(plan), Evidence::default());
+    let mut run = run(&spec.plan, spec.seed, &spec.options);
+    evidence.check_run(&spec, &mut run);
+    evidence.conclude(&spec, &mut run, || own_seeds.to_vec());
+    assert_eq!(verdict_of(&run.history).kind, run.verdict.kind);
+    run.verdict
+}
+
+fn steps(plan: &mut Plan) -> impl Iterator<Item = &mut PlanStep> {
+    plan.clients.iter_mut().flat_map(|it| &mut it.steps)
+}
+
+/// Returns a copy of `plan` for each fault and each expected denial, in which that part has no effect.
+fn without_each_part(plan: &Plan) -> Vec<(String, Plan)> {
+    let mut plans = Vec::new();
+    for at in 0..plan.faults.len() {
+        let (mut plan, ms) = (plan.clone(), plan.limit_ms);
+        plan.faults[at].when.at_ms = RandomRange { low: ms, high: ms };
+        plans.push((format!("{}, fault {}", plan.name, at + 1), plan));
+    }
+    for at in 0..plan.clients.iter().map(|it| it.steps.len()).sum() {
+        let mut plan = plan.clone();
+        let when = &mut steps(&mut plan).nth(at).unwrap().when;
+        if when.expect == Some(ExpectedOutcome::Denied) {
+            when.timeout_ms = Some(1);
+            plans.push((format!("{}, step {}", plan.name, at + 1), plan));
+        }
+    }
+    plans
+}
+
+#[test]
+fn scenario_without_one_fault_or_denial_is_not_ok() {
+    let all = scenarios::all().unwrap();
+    let small = all
+        .iter()
+        .filter(|it| it.plan.calls() < 100 && it.plan.checks.is_empty());
+    let mut plans = Vec::from_iter(small.flat_map(|it| without_each_part(&it.plan)));
+    let mut rng = Rng::new(1, RngPurpose::Faults);
+    plans.sort_by_cached_key(|_| rng.draw());
+    for (part, plan) in plans.into_iter().take(thorough(25, usize::MAX)) {
+        assert!(!conclusion(plan, &[]).is_ok(), "{part}");
+    }
+}
+
+#[test]
+fn race_whose_change_does_not_decide_its_call_is_undecided() {
+    type Edit = fn(&mut Op);
+    let edits: [(&str, Edit); 4] = [
+        ("", |_| {}),
+        ("the change of the race succeeded in no run", |op| {
+            if let Op::RevokeRole { user, .. } = op {
+                *user = "alcie".into();
+            }
+        }),
+        ("was allowed in no run", |op| {
+            if let Op::Put { key, .. } = op {
+                *key = "other".into();
+            }
+        }),
+        ("was denied in no run", |op| {
+            if let Op::RevokeRole { .. } = op {
+                *op = Op::RoleAdd {
+                    role: "other".into(),
+                };
+            }
+        }),
+    ];
+    for name in &["race-stale-follower", "race-revoked-write"][..thorough(1, 2)] {
+        for (problem, edit) in edits {
+            let mut plan = Plan::clone(&scenarios::built_in(name).unwrap());
+            for step in steps(&mut plan) {
+                edit(&mut step.op);
+                step.when.expect = None;
+            }
+            let (spec, mut caveats) = (spec(plan), Caveats::default());
+            let found = explore_orders(&spec, 1, &mut caveats, |_| ControlFlow::Continue(()));
+            assert!(found.unwrap().failing.is_none(), "{name}: {problem}");
+            caveats.evidence.require_race(&spec);
+            let verdict = caveats.evidence.verdict();
+            assert_eq!(verdict.is_ok(), problem.is_empty(), "{name}: {verdict}");
+            assert!(verdict.sentence.contains(problem), "{name}: {verdict}");
+        }
+    }
+}
+
+#[test]
+fn plan_without_expectations_needs_an_answer_and_its_change() {
+    let setup = "setup = [{ do = 'user-add', user = 'u', password = 'p' }]";
+    for (step, problem) in [
+        ("do = 'user-delete', user = 'u'", ""),
+        ("do = 'user-delete', user = 'v', expect = 'refused'", ""),
+        (
+            "do = 'user-delete', user = 'v'",
+            "access was changed in no run",
+        ),
+        (
+            "do = 'put', key = 'k', timeout_ms = 1",
+            "a call was answered in no run",
+        ),
+    ] {
+        let text = format!(
+            "version = 1\nname = 'p'\n{setup}\nclient = [{{ name = 'c', steps = [{{ {step} }}] }}]"
+        );
+        let verdict = conclusion(toml::from_str(&text).unwrap(), &[]);
+        assert_eq!(verdict.is_ok(), problem.is_empty(), "{verdict}");
+        assert!(verdict.sentence.contains(problem), "{verdict}");
+    }
+}
+
+#[test]
+fn own_seed_of_a_plan_makes_up_for_a_seed_that_misses_a_fault() {
+    let text = "version = 1\nname = 'p'\nfault = [{ kind = 'crash', member = 1, at_ms = [0, 4000], for_ms = 10 }]
+        client = [{ name = 'c', member = 2, steps = [{ do = 'status', after_ms = 2000 }] }]";
+    let plan = |seed| Plan {
+        seeds: vec![seed],
+        ..toml::from_str(text).unwrap()
+    };
+    let seed = |is_ok| {
+        (1..30)
+            .find(|it| conclusion(plan(*it), &[]).is_ok() == is_ok)
+            .unwrap()
+    };
+    assert!(conclusion(plan(seed(false)), &[seed(true)]).is_ok());
+}
+
+#[test]
+fn run_that_misses_its_order_is_undecided() {
+    for (members, kind) in [(3, VerdictKind::Ok), (2, VerdictKind::Undecided)] {
+        let mut plan = Plan::clone(&scenarios::built_in("race-revoked-write").unwrap());
+        (plan.cluster.members, plan.variation.order) = (members, Some("skcCarAR".parse().unwrap()));
+        assert_eq!(conclusion(plan, &[]).kind, kind);
+    }
+}
