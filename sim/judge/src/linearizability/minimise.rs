@@ -4,6 +4,9 @@
 //! sent, or never. This can only make a valid order easier to find. If there is still none, the remaining calls
 //! contradict each other. The contradicting calls usually return shortly before the violation is detected, so the
 //! latest calls are tried first.
+//!
+//! In a long history, thousands of removed calls have too many subsets to search, and can explain almost any response.
+//! [`minimise_fully`] then tries the other kinds of [`RemovedCalls`].
 
 use super::budget::Budget;
 use super::history::{CallOutcome, History};
@@ -13,7 +16,10 @@ use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
 use std::collections::BTreeSet;
 
 /// Default for the total number of search steps spent on minimising one counterexample.
-pub(super) const STEPS_MAX: u64 = 5_000_000;
+const STEPS_MAX: u64 = 5_000_000;
+
+/// Steps that are added to [`STEPS_MAX`] for each call, because every trial looks at all calls.
+const STEPS_PER_CALL: u64 = 100;
 
 /// Number of trials that the total number of steps is at least enough for. A trial tests whether a subset of the calls
 /// can be linearized. Its share is small, because a contradiction among a few responses is either found quickly or not
@@ -27,6 +33,12 @@ const TRIAL_STATES_MAX: usize = 200_000;
 /// it first tries to remove several calls at once.
 const SMALL_SET_MAX: usize = 16;
 
+/// Number of calls from which [`RemovedCalls::Unknown`] is tried last, because it tends to use up its steps.
+const LONG_HISTORY: usize = 1_000;
+
+/// Longest suffix that is tried if removed calls are repeatable.
+const SUFFIX_MAX: usize = 256;
+
 /// A set of calls whose responses cannot be linearized.
 pub(super) struct Counterexample {
     /// The calls that make up the counterexample. Each element is an index into the history's list of calls.
@@ -39,6 +51,47 @@ pub(super) struct Counterexample {
 /// A function that takes the arguments `ids` and `blocked` of [`minimise`].
 pub(super) type Minimiser<'m> = &'m dyn Fn(&[usize], usize) -> Counterexample;
 
+/// The effect that a trial allows the calls outside its set to have. Each kind includes their true effect.
+#[derive(Clone, Copy, PartialEq)]
+enum RemovedCalls {
+    /// At most once, at any time after the request.
+    Unknown,
+    /// Any number of times after the request.
+    Repeatable,
+    /// Any number of times between the request and the response.
+    RepeatableUntilResponse,
+}
+
+/// Like [`minimise`] with the default number of steps, but tries further ways if the counterexample is large.
+pub(super) fn minimise_fully<M: Model>(
+    model: &M,
+    history: &History<M>,
+    ids: &[usize],
+    blocked: usize,
+) -> Counterexample {
+    let mut kinds = [
+        RemovedCalls::Unknown,
+        RemovedCalls::Repeatable,
+        RemovedCalls::RepeatableUntilResponse,
+    ];
+    kinds.rotate_left(usize::from(ids.len() >= LONG_HISTORY));
+    let mut found = Vec::new();
+    for removed in kinds {
+        let steps = STEPS_MAX + STEPS_PER_CALL * ids.len() as u64;
+        let minimiser = HistoryMinimiser {
+            removed,
+            ..HistoryMinimiser::new(model, history, ids, steps)
+        };
+        let counterexample = minimiser.run(blocked);
+        if counterexample.ids.len() <= SMALL_SET_MAX {
+            return counterexample;
+        }
+        found.push(counterexample);
+    }
+    let shortest = found.into_iter().min_by_key(|it| it.ids.len());
+    shortest.expect("every kind gives a counterexample")
+}
+
 /// Finds a small counterexample: a subset of the calls `ids` that cannot be linearized.
 ///
 /// The caller must already know that the calls `ids` cannot be linearized. `blocked` must be the call that the search
@@ -50,24 +103,7 @@ pub(super) fn minimise<M: Model>(
     blocked: usize,
     steps: u64,
 ) -> Counterexample {
-    let mut minimiser = HistoryMinimiser::new(model, history, ids, steps);
-    if minimiser.trial(&BTreeSet::from([blocked])) == CallSubsetLinearizability::NotLinearizable {
-        let (ids, is_minimal) = (vec![blocked], true);
-        return Counterexample { ids, is_minimal };
-    }
-    let mut answered: Vec<(usize, usize)> = Vec::new();
-    for id in ids {
-        if let CallOutcome::Answered { event, .. } = history.calls[*id].end {
-            answered.push((event, *id));
-        }
-    }
-    answered.sort_unstable();
-    let answered: Vec<usize> = answered.into_iter().map(|(_, id)| id).collect();
-    let last = minimiser.failing_suffix(&answered);
-    let few = minimiser.without_reads(last, blocked);
-    let (ids, is_minimal) = minimiser.remove_chunks(few);
-    let ids = ids.into_iter().collect();
-    Counterexample { ids, is_minimal }
+    HistoryMinimiser::new(model, history, ids, steps).run(blocked)
 }
 
 /// Searches the calls `ids` for a call whose response is impossible on its own, regardless of the responses to the
@@ -112,6 +148,7 @@ struct HistoryMinimiser<'h, M: Model> {
     ids: &'h [usize],
     steps_left: u64,
     trial_steps: u64,
+    removed: RemovedCalls,
 }
 
 impl<'h, M: Model> HistoryMinimiser<'h, M> {
@@ -127,7 +164,33 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
             ids,
             steps_left: steps,
             trial_steps: steps / TRIALS_MIN,
+            removed: RemovedCalls::Unknown,
         }
+    }
+
+    fn run(mut self, blocked: usize) -> Counterexample {
+        if self.trial(&BTreeSet::from([blocked])) == CallSubsetLinearizability::NotLinearizable {
+            let (ids, is_minimal) = (vec![blocked], true);
+            return Counterexample { ids, is_minimal };
+        }
+        let mut answered: Vec<(usize, usize)> = Vec::new();
+        for id in self.ids {
+            if let CallOutcome::Answered { event, .. } = self.history.calls[*id].end {
+                answered.push((event, *id));
+            }
+        }
+        answered.sort_unstable();
+        let answered: Vec<usize> = answered.into_iter().map(|(_, id)| id).collect();
+        let last = self.failing_suffix(&answered);
+        let is_exact = self.removed == RemovedCalls::Unknown;
+        if !is_exact && last.len() > SUFFIX_MAX {
+            let (ids, is_minimal) = (last.into_iter().collect(), false);
+            return Counterexample { ids, is_minimal };
+        }
+        let few = self.without_reads(last, blocked);
+        let (ids, is_minimal) = self.remove_chunks(few);
+        let (ids, is_minimal) = (ids.into_iter().collect(), is_minimal && is_exact);
+        Counterexample { ids, is_minimal }
     }
 
     /// Looks for a smaller counterexample at the end of the list `answered`. It tries the last 2 calls, then the last
@@ -135,7 +198,11 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
     /// `answered`.
     fn failing_suffix(&mut self, answered: &[usize]) -> BTreeSet<usize> {
         let mut length = 2;
-        while length < answered.len() && self.steps_left > 0 {
+        let longest = match self.removed {
+            RemovedCalls::Unknown => usize::MAX,
+            _ => SUFFIX_MAX,
+        };
+        while length < answered.len() && length <= longest && self.steps_left > 0 {
             let last = answered[answered.len() - length..]
                 .iter()
                 .copied()
@@ -182,7 +249,7 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
                 let smaller: BTreeSet<usize> = set
                     .iter()
                     .copied()
-                    .filter(|id| !chunk.contains(id))
+                    .filter(|id| chunk.binary_search(id).is_err())
                     .collect();
                 match self.trial(&smaller) {
                     CallSubsetLinearizability::Linearizable => {}
@@ -213,8 +280,14 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
     /// Tests whether the calls in `set` can be linearized. The responses of all calls outside `set` are ignored, as if
     /// their outcomes were unknown.
     fn trial(&mut self, set: &BTreeSet<usize>) -> CallSubsetLinearizability {
-        let part =
+        let mut part =
             HistoryPartition::new(self.model, self.history, self.ids, |id| set.contains(&id));
+        if self.removed != RemovedCalls::Unknown {
+            part.relax(
+                self.history,
+                self.removed == RemovedCalls::RepeatableUntilResponse,
+            );
+        }
         let steps = self.trial_steps.min(self.steps_left);
         let mut search = HistoryPartitionSearch::new(
             self.model,

@@ -46,7 +46,7 @@ pub use undecided::{NO_RESPONSES, OVER_BUDGET, undecided};
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
-use minimise::{Counterexample, Minimiser, STEPS_MAX, find_impossible_response, minimise};
+use minimise::{Counterexample, Minimiser, find_impossible_response, minimise, minimise_fully};
 use partition::{HistoryPartition, group_by_part};
 use schedule::{NonLinearizablePartition, search_in_rounds};
 
@@ -68,7 +68,7 @@ pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
 /// Checks a history like [`check`], but with the given limits on search steps and memory.
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
     check_and_explain(model, history, budget, &|ids, blocked| {
-        minimise(model, history, ids, blocked, STEPS_MAX)
+        minimise_fully(model, history, ids, blocked)
     })
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn check_with_counterexample<M: Model>(
         let is_minimal = false;
         let selected = select(ids, blocked).map(|ids| Counterexample { ids, is_minimal });
         let is_pair = selected.as_ref().is_some_and(|it| it.ids.len() <= 2);
-        let generic = (!is_pair).then(|| minimise(model, history, ids, blocked, STEPS_MAX));
+        let generic = (!is_pair).then(|| minimise_fully(model, history, ids, blocked));
         let shortest = selected
             .into_iter()
             .chain(generic)

@@ -25,6 +25,8 @@ pub(super) struct HistoryPartition<'h, M: Model> {
     /// The calls that have an unknown outcome and whose effect depends on the previous state. An append is an example
     /// of such a call. Each element is an index into `calls`.
     pub(super) dependent: Vec<usize>,
+    /// Whether an optional call may take effect any number of times.
+    pub(super) has_repeatable_calls: bool,
 }
 
 /// One call of a history partition, together with the data that the linearizability search needs about the call.
@@ -51,6 +53,8 @@ pub(super) struct CallInHistoryPartition<'h, M: Model> {
     /// Index of the latest earlier call with the same request as this call, if both have an unknown outcome. Such calls
     /// are interchangeable, so the search linearizes them only in the order in which they were sent.
     pub(super) identical_earlier: Option<usize>,
+    /// Position in `events` from which the required changes that are sent must all follow this optional call.
+    pub(super) deadline: usize,
 }
 
 /// The start or the end of one call, that is, its invocation or its response. Only calls with a known outcome have
@@ -102,6 +106,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
             optional: Vec::new(),
             first_optional_write: usize::MAX,
             dependent: Vec::new(),
+            has_repeatable_calls: false,
         };
         // Invocations and responses, to be sorted by their event index in the history.
         let mut events: Vec<(usize, usize, bool)> = Vec::with_capacity(2 * ids.len());
@@ -124,6 +129,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
                 sent: recorded.sent,
                 bit: 0,
                 identical_earlier: None,
+                deadline: usize::MAX,
             });
         }
         events.sort_unstable();
@@ -140,11 +146,14 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
                 other,
             });
         }
+        let mut distinct = 0;
         for call in 0..part.calls.len() {
             let sent = part.calls[call].sent;
             part.calls[call].sent = events.partition_point(|(event, ..)| *event < sent);
             if part.calls[call].answer.is_none() && !part.calls[call].is_read {
-                part.calls[call].identical_earlier = part.find_identical_earlier(call);
+                let earlier = part.find_identical_earlier(call, distinct);
+                distinct += usize::from(earlier.is_none());
+                part.calls[call].identical_earlier = earlier;
                 part.calls[call].bit = part.optional.len();
                 part.optional.push(call);
                 if part.calls[call].is_write {
@@ -156,6 +165,32 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
             }
         }
         part
+    }
+
+    /// Replaces each group of identical optional calls by one that may take effect any number of times. That loses no
+    /// valid order, and the search need not track which of them it has used. With `has_deadlines`, a call whose response
+    /// is ignored must still take effect before that response.
+    pub(super) fn relax(&mut self, history: &History<M>, has_deadlines: bool) {
+        for group in self
+            .identical_optional_calls()
+            .iter()
+            .filter(|_| has_deadlines)
+        {
+            let interval = |call: usize| history.calls[self.calls[call].id].interval();
+            let last = group.iter().map(|call| interval(*call).returned).max();
+            let time = |it: &CallStartOrEndEvent| {
+                if it.is_end {
+                    interval(it.call).returned
+                } else {
+                    interval(it.call).sent
+                }
+            };
+            self.calls[group[0]].deadline = self.events.partition_point(|it| Some(time(it)) < last);
+        }
+        for calls in [&mut self.optional, &mut self.dependent] {
+            calls.retain(|call| self.calls[*call].identical_earlier.is_none());
+        }
+        self.has_repeatable_calls = true;
     }
 
     /// Returns the words that name this partition's object after the word "calls" in a message, such as ` to key1`. The
@@ -200,10 +235,11 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
     }
 
     /// Looks for an earlier call that has the same request as `call` and whose outcome is unknown. Returns the index of
-    /// the most recent such call.
-    fn find_identical_earlier(&self, call: usize) -> Option<usize> {
+    /// the most recent such call. If there have been very many `distinct` requests, a long scan rarely finds one.
+    fn find_identical_earlier(&self, call: usize, distinct: usize) -> Option<usize> {
         let wanted = self.calls[call].call;
-        let earlier = self.optional.iter().rev().take(IDENTICAL_SCAN_MAX);
+        let limit = IDENTICAL_SCAN_MAX / if distinct > IDENTICAL_SCAN_MAX { 20 } else { 1 };
+        let earlier = self.optional.iter().rev().take(limit);
         earlier
             .copied()
             .find(|other| self.calls[*other].call == wanted)

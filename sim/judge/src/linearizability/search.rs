@@ -90,6 +90,9 @@ pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     waiting: UndoableLinkedList,
     /// The linearization that the search has built so far. Each element is an index into the partition's list of calls.
     order: Vec<usize>,
+    /// For each prefix of `order`, the latest position at which one of its required changes was sent. Reads do not count,
+    /// because they are placed as early as possible.
+    latest_changes: Vec<Option<usize>>,
     /// A random number for each call, which serves to hash a set of calls (Zobrist hashing).
     ///
     /// The field `placed_hash` is the XOR of these numbers for the calls that are in the linearization so far. Only
@@ -124,9 +127,13 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
             part,
             waiting: UndoableLinkedList::of(&moments, moments.len()),
             order: Vec::with_capacity(part.calls.len()),
+            latest_changes: Vec::with_capacity(part.calls.len()),
             call_hashes: (0..part.calls.len()).map(hash).collect(),
             placed_hash: 0,
-            placed_optional: vec![0; part.optional.len().div_ceil(64)],
+            placed_optional: match part.has_repeatable_calls {
+                true => Vec::new(),
+                false => vec![0; part.optional.len().div_ceil(64)],
+            },
             visited: BTreeMap::new(),
             visited_size: 0,
             steps: 0,
@@ -260,11 +267,18 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     /// The call must not be in the linearization yet. If an identical call was sent earlier, that earlier call must
     /// already be in the linearization.
     fn is_eligible(&self, call: usize) -> bool {
+        if self.part.has_repeatable_calls {
+            return self.latest_change() < Some(self.part.calls[call].deadline);
+        }
         let is_used = |call: usize| {
             let bit = self.part.calls[call].bit;
             self.placed_optional[bit / 64] & (1 << (bit % 64)) != 0
         };
         !is_used(call) && self.part.calls[call].identical_earlier.is_none_or(is_used)
+    }
+
+    fn latest_change(&self) -> Option<usize> {
+        self.latest_changes.last().copied().flatten()
     }
 
     fn step(&mut self, state: &M::State, call: usize) -> Option<M::State> {
@@ -340,24 +354,27 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     fn place(&mut self, call: usize) {
         self.order.push(call);
         let entry = &self.part.calls[call];
+        let change = (entry.answer.is_some() && !entry.is_read).then_some(entry.sent);
+        self.latest_changes.push(self.latest_change().max(change));
         if entry.answer.is_some() {
             self.waiting.remove(entry.sent);
             self.waiting.remove(self.part.events[entry.sent].other);
             self.placed_hash ^= self.call_hashes[call];
-        } else {
+        } else if !self.part.has_repeatable_calls {
             self.placed_optional[entry.bit / 64] |= 1 << (entry.bit % 64);
         }
     }
 
     /// Truncates the linearization to its first `length` calls.
     fn backtrack_to(&mut self, length: usize) {
+        self.latest_changes.truncate(length);
         for call in self.order.drain(length..).rev() {
             let entry = &self.part.calls[call];
             if entry.answer.is_some() {
                 self.waiting.restore(self.part.events[entry.sent].other);
                 self.waiting.restore(entry.sent);
                 self.placed_hash ^= self.call_hashes[call];
-            } else {
+            } else if !self.part.has_repeatable_calls {
                 self.placed_optional[entry.bit / 64] &= !(1 << (entry.bit % 64));
             }
         }

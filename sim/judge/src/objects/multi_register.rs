@@ -15,6 +15,9 @@ const EXPLANATION_BUDGET: Budget = Budget {
     ..BUDGET
 };
 
+/// Maximum number of calls for that search. In a longer history, it is slow and lists far more calls than conflict.
+const EXPLAINED_CALLS_MAX: usize = 200;
+
 /// Linearizability model of registers that are read and written in atomic transactions (Jepsen's `multi-register`).
 /// Each transaction stays within one group of registers, and groups are checked separately. The state maps the name of
 /// each register in a group to its value, and omits registers that hold the initial value.
@@ -49,7 +52,9 @@ impl MultiRegister {
         match check_constraints(self, history, &constraints, variables.names.len(), BUDGET) {
             ConstraintOutcome::Linearizable if has_response => Verdict::ok(),
             ConstraintOutcome::NotLinearizable(conflict) => {
-                if check_briefly(self, history, EXPLANATION_BUDGET) == VerdictKind::Violation {
+                if history.len() <= EXPLAINED_CALLS_MAX
+                    && check_briefly(self, history, EXPLANATION_BUDGET) == VerdictKind::Violation
+                {
                     return check_within(self, history, EXPLANATION_BUDGET);
                 }
                 let sentence = "no order of the calls explains the responses".to_owned();

@@ -3,8 +3,8 @@
 use super::super::beam::BeamSearch;
 use super::super::history::{History, PendingCallHandle};
 use super::super::partition::{HistoryPartition, group_by_part};
-use super::super::search::HistoryPartitionSearchResult;
-use super::super::{BUDGET, check, model::Model};
+use super::super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
+use super::super::{BUDGET, Budget, check, model::Model};
 use super::brute_force::has_order;
 use crate::objects::{
     AppendableString, KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse, MultiRegister,
@@ -147,6 +147,21 @@ fn compare_with_brute_force<M: RandomCallGenerator>(
             expected,
             "seed {seed}"
         );
+        for ids in group_by_part(&model, &history).iter().filter(|_| expected) {
+            let mut part = HistoryPartition::new(&model, &history, ids, |id| seed >> id & 1 == 0);
+            part.relax(&history, seed % 3 > 0);
+            let result = HistoryPartitionSearch::new(
+                &model,
+                &part,
+                Budget {
+                    steps: 300,
+                    ..BUDGET
+                },
+            )
+            .run();
+            let is_refuted = matches!(result, HistoryPartitionSearchResult::NotLinearizable { .. });
+            assert!(!is_refuted, "seed {seed}: relaxing lost the valid order");
+        }
         if expected { right += 1 } else { wrong += 1 }
     }
     assert!(right > 300 && wrong > 300, "{right} right, {wrong} wrong");
