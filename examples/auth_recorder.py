@@ -13,10 +13,11 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
+from functools import partial
 from math import inf
 from typing import Any, TextIO
 
-__version__ = "2"
+__version__ = "3"
 
 # A balancer that chooses at random misses a given backend in fewer than 1 % of such series.
 _READS_PER_BACKEND = 5
@@ -24,6 +25,9 @@ _ROUNDS_MIN, _ROUNDS_SLOW, _ROUNDS_MAX = 5, 20, 40
 # Seconds in which a series of reads must reach all backends, so that a few rounds test a bound of that length.
 _SERIES_TIME_MAX = 1
 _PAUSE_MIN = 0.002
+# Longest pause between two expected decisions, and the seconds for which the last round keeps its grant. A replica that
+# replays that grant late gets the series of reads that reaches eight backends.
+_PAUSE_MAX, _LAST_GRANT_TIME = 0.05, 2
 _PERMISSION = {"action": "read", "resource": "resource"}
 _OUTPUT_LOCK = threading.Lock()
 _EPOCH = time.time() - time.perf_counter()
@@ -75,6 +79,7 @@ def run(
     timeout: float = 60,
     settle: float = 0.5,
     backends: int = 8,
+    max_lag: float = 30,
     history: str | os.PathLike[str] | TextIO | None = None,
 ) -> Result:
     """Grants and revokes one user's access `rounds` times, and keeps reading at each node, one call at a time.
@@ -82,7 +87,8 @@ def run(
     The user must have no access at first. `read` returns whether it was allowed. It gets the keyword `node` if there
     are `nodes`, and `token` if there is a `login`, which returns one. `logout(token)` invalidates that token.
     After access has ended, reading goes on for `settle` seconds, and for enough calls to reach `backends` servers
-    behind each node. By default there are 5 rounds, and up to 40 if reads are slow.
+    behind each node. By default there are 5 rounds, and up to 40 if reads are slow. In one more round, reading goes on
+    for `max_lag` seconds, in which a lagging replica may replay the grant. `max_lag=0` leaves out that round.
 
     The run gives up if a change takes over `timeout` seconds to hold, and the history then cannot pass. With a path or
     an open file as `history`, that raises `GaveUp`. Without one, the history goes to standard output, and the reason to
@@ -94,7 +100,7 @@ def run(
         raise ValueError("backends must be at least 1")
     with ExitStack() as stack:
         output = stack.enter_context(open(history, "w", encoding="utf-8")) if isinstance(history, (str, os.PathLike)) else history
-        race = _Race(read, list(nodes) or [None], login, timeout, output)
+        race = _Race(read, list(nodes) or [None], login, timeout, backends, output)
         stack.callback(race.stop)
         completed, reads = 0, _READS_PER_BACKEND * backends
         # Many reads fill the caches of all backends, but a cache is stale for longest if it has just been filled.
@@ -103,23 +109,12 @@ def run(
             race.start()
             while completed < (race.rounds_needed(reads) if rounds is None else rounds):
                 warm_up = warm_ups[completed] if completed < len(warm_ups) else random.randint(1, backends)
-                race.change("grant", grant, user="user", **_PERMISSION)
-                oldest = race.sessions[0]
-                race.wait_until_allowed(warm_up)
-                # A token that expires within a round may do so before a cache does, which a later token would still reach.
-                renews = login is not None and any(node.outcomes.get(oldest) == "denied" for node in race.nodes)
-                if logout:
-                    race.log_out(logout, warm_up)
-                    race.wait_until_denied(reads, settle)
-                    race.log_in_again()
-                    race.wait_until_allowed(warm_up)
-                race.add_fresh_session()
-                race.change("revoke", revoke, user="user", **_PERMISSION)
-                delay = race.wait_until_denied(reads, settle, renews)
-                race.keep_only(race.sessions[-1])
+                delay = race.play_round(grant, revoke, logout, warm_up, settle)
                 # Without this pause, every round would begin in the same phase of a periodic expiry.
                 time.sleep(random.uniform(0, delay + backends * race.mean_read_time()))
                 completed += 1
+            if max_lag > 0:
+                race.play_round(grant, revoke, logout, reads, max_lag, hold=min(max_lag, _LAST_GRANT_TIME))
         except GaveUp as error:
             race.record_giving_up(str(error))
             if history is not None:
@@ -183,7 +178,7 @@ class _Node:
 
 
 class _Session:
-    """A token, or none, and one thread for each node. A connection that `read` keeps for its thread lasts as long."""
+    """A token, or none, with its own connections to each node."""
 
     def __init__(self, token: object, label: int, has_access: bool) -> None:
         self.token, self.label, self.has_access = token, label, has_access
@@ -191,13 +186,47 @@ class _Session:
         self.first_results: dict[_Node, bool | BaseException] = {}
 
 
+class _Connection:
+    """A thread that makes calls on request. A connection that `read` keeps for its thread lasts until `close`."""
+
+    def __init__(self) -> None:
+        self.state = threading.Condition()
+        self.task: Callable[[], None] | None = None
+        self.is_closed = False
+        threading.Thread(target=self.serve, args=(), daemon=True).start()
+
+    def call(self, task: Callable[[], None]) -> None:
+        with self.state:
+            self.task = task
+            self.state.notify_all()
+            self.state.wait_for(lambda: not self.task)
+
+    def close(self) -> None:
+        with self.state:
+            self.is_closed = True
+            self.state.notify_all()
+
+    def serve(self) -> None:
+        with self.state:
+            while self.state.wait_for(lambda: self.task or self.is_closed) and self.task:
+                self.task()
+                self.task = None
+                self.state.notify_all()
+
+
 class _Race:
     """Makes changes, while the open sessions take turns to read at each node. `state` guards all that they share."""
 
     def __init__(
-        self, read: Callable[..., bool], nodes: list[object], login: Callable[[], object] | None, timeout: float, output: TextIO | None
+        self,
+        read: Callable[..., bool],
+        nodes: list[object],
+        login: Callable[[], object] | None,
+        timeout: float,
+        backends: int,
+        output: TextIO | None,
     ) -> None:
-        self.read, self.login, self.timeout, self.output = read, login, timeout, output
+        self.read, self.login, self.timeout, self.backends, self.output = read, login, timeout, backends, output
         self.nodes = [_Node(node, number) for number, node in enumerate(nodes, 1)]
         self.state = threading.Condition()
         self.sessions: list[_Session] = []
@@ -221,6 +250,33 @@ class _Race:
                 # If no token worked, not even a new one, their age was not the cause.
                 self.write_undecided_denials(node, are_real=not node.count and node.last_outcome == "denied")
             self.is_stopped = True
+
+    def play_round(
+        self,
+        grant: Callable[[], object],
+        revoke: Callable[[], object],
+        logout: Callable[[Any], object] | None,
+        warm_up: int,
+        settle: float,
+        hold: float = 0,
+    ) -> float:
+        """Keeps access for `warm_up` reads and `hold` seconds. Returns the time from the revocation until it had ended."""
+        reads = _READS_PER_BACKEND * self.backends
+        self.change("grant", grant, user="user", **_PERMISSION)
+        oldest = self.sessions[0]
+        self.wait_until_allowed(warm_up, hold)
+        # A token that expires within a round may do so before a cache does, which a later token would still reach.
+        renews = self.login is not None and (hold > 0 or any(node.outcomes.get(oldest) == "denied" for node in self.nodes))
+        if logout:
+            self.log_out(logout, warm_up, hold)
+            self.wait_until_denied(reads, settle)
+            self.log_in_again()
+            self.wait_until_allowed(warm_up)
+        self.add_fresh_session()
+        self.change("revoke", revoke, user="user", **_PERMISSION)
+        delay = self.wait_until_denied(reads, settle, renews)
+        self.keep_only(self.sessions[-1])
+        return delay
 
     def mean_read_time(self) -> float:
         return self.read_time / self.reads
@@ -260,11 +316,11 @@ class _Race:
                 node.reset()
             self.state.notify_all()
 
-    def log_out(self, logout: Callable[[Any], object], warm_up: int) -> None:
+    def log_out(self, logout: Callable[[Any], object], warm_up: int, hold: float) -> None:
         """Uses a new token, which has the longest time to live."""
         self.keep_only(self.open_session())
         self.expect(True, since=_now())
-        self.wait_until_allowed(warm_up)
+        self.wait_until_allowed(warm_up, hold)
         session = self.keep_working_session()
         self.change("logout", lambda: logout(session.token), token=session.label)
 
@@ -314,9 +370,9 @@ class _Race:
                 raise GaveUp(f"a read did not return within {self.timeout} s")
             return [session.first_results[node] for node in self.nodes]
 
-    def wait_until_allowed(self, reads: int) -> None:
+    def wait_until_allowed(self, reads: int, hold: float = 0) -> None:
         """The oldest session stays, because it shows how late the grant is."""
-        self.wait_with_new_sessions(reads, 0, kept=self.sessions[:1])
+        self.wait_with_new_sessions(reads, hold, kept=self.sessions[:1])
 
     def wait_until_denied(self, reads: int, settle: float, renews: bool = False) -> float:
         """Returns the time until access had ended."""
@@ -364,15 +420,28 @@ class _Race:
             return True
 
     def keep_reading(self, session: _Session, node: _Node) -> None:
+        """A balancer may keep each connection on one backend, so the reads rotate through several. They stay on one while
+        its decision is outdated, and across a change, because the last one used is the most likely to miss it."""
+        connections: list[_Connection] = []
+        turns, up_to_date_since = 0, None
         while start := self.wait_for_turn(session, node):
-            self.read_once(session, node, start)
+            turns += up_to_date_since == self.changed_at < inf
+            index = turns % (2 * self.backends - 1)
+            if index == len(connections):
+                connections.append(_Connection())
+            connections[index].call(partial(self.read_once, session, node, start))
             with self.state:
                 changed_at = self.changed_at
+                is_up_to_date = start > changed_at and node.outcomes.get(session) != ("denied" if self.has_access else "allowed")
+                up_to_date_since = changed_at if is_up_to_date else None
                 # The pause grows with the delay, which keeps the range within 1 % and the history short.
                 is_in_series = 0 < node.count < self.wanted_reads and node.last_outcome == ("allowed" if self.has_access else "denied")
                 pause = max(_PAUSE_MIN, 0 if is_in_series else (_now() - changed_at) / 100)
+                pause = min(pause, _PAUSE_MAX) if node.count else pause
                 self.state.wait_for(lambda: self.changed_at != changed_at or self.new_sessions(node), pause)
                 self.pass_turn(node)
+        for connection in connections:
+            connection.close()
 
     def new_sessions(self, node: _Node) -> list[_Session]:
         return [session for session in self.sessions if node not in session.first_results]

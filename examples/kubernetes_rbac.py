@@ -115,7 +115,7 @@ def main() -> None:
         sys.exit(__doc__)
     with cluster():
         request("POST", f"{RBAC}/roles", metadata=dict(name="reader"), rules=[dict(apiGroups=[""], resources=["configmaps"], verbs=["list"])])
-        run(grant, revoke, read, nodes=PORTS, login=login, logout=logout, rounds=3)
+        run(grant, revoke, read, nodes=PORTS, login=login, logout=logout, rounds=3, max_lag=2)
 
 
 if __name__ == "__main__":

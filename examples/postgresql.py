@@ -44,6 +44,7 @@ def delays(host: str, admin: Connection) -> None:
             nodes=alice,
             rounds=3,
             settle=0.05,
+            max_lag=1,
         )
 
 
@@ -64,7 +65,7 @@ def write(bob: Connection, value: int) -> None:
 
 
 def primary(host: str, admin: Connection, bob: Connection) -> None:
-    """Alice keeps reading while her permission changes. Bob writes whenever she has it."""
+    """Alice keeps reading while her permission changes. Bob writes whenever she has it. A last read shows that it can end."""
 
     def keep_reading(alice: Connection) -> None:
         for _ in range(500):
@@ -78,10 +79,12 @@ def primary(host: str, admin: Connection, bob: Connection) -> None:
             grant(admin)
             write(bob, value := value + 1)
         reader.result()
+    revoke(admin)
+    read(connect(host, "alice"))
 
 
 def standby(host: str, admin: Connection, bob: Connection) -> None:
-    """Alice reads at a standby that has not replayed the revocation."""
+    """Alice reads at a standby that has not replayed the revocation, and again once it has."""
     write(bob, 1)
     with server(standby_of=host) as replica:
         operator = connect(replica, "postgres")
@@ -89,6 +92,9 @@ def standby(host: str, admin: Connection, bob: Connection) -> None:
         wait_until(operator, "pg_get_wal_replay_pause_state() = 'paused'")
         revoke(admin)
         write(bob, 2)
+        read(connect(replica, "alice"))
+        sql(operator, "SELECT pg_wal_replay_resume()")
+        wait_until(operator, "NOT has_table_privilege('alice', 'notes', 'SELECT')")
         read(connect(replica, "alice"))
 
 

@@ -19,7 +19,7 @@ from virtual_time import VirtualTime
 sys.path.append(str(Path(__file__).resolve().parents[2] / "examples"))
 import auth_recorder
 
-CAUSES = ["cache", "cache of allowed reads", "cache for each token", "replica", "session", "claims"]
+CAUSES = ["cache", "cache of allowed reads", "cache for each token", "replica", "session", "claims", "replica that asks before it denies"]
 
 
 @dataclass
@@ -33,6 +33,8 @@ class Design:
     nodes: int = 1
     backends: int = 1
     is_round_robin: bool = True
+    is_sticky: bool = False
+    """Whether the balancer chooses a backend for each connection, and not for each read."""
     is_one_backend_stale: bool = False
     """Whether a cache or a replica is only at the last backend of the last node."""
     has_login: bool = False
@@ -68,6 +70,7 @@ def draw(seed: int) -> Design:
         design.outage = (start, start + rng.uniform(1, 10))
     elif failure < 0.34:
         design.outage = (start, inf)
+    design.is_sticky = rng.random() < 0.3
     return design
 
 
@@ -124,6 +127,8 @@ class System:
     def decide(self, node: int, token: Token | None) -> bool:
         design = self.design
         backend = self.reads[node] % design.backends if design.is_round_robin else self.rng.randrange(design.backends)
+        if design.is_sticky:
+            backend = vars(self.connection).setdefault(f"backend of {node}", backend)
         if design.cause == "claims" and token:
             return token.may_read
         if design.cause == "session":
@@ -132,6 +137,8 @@ class System:
             return self.is_granted()
         if design.cause == "replica":
             return self.is_granted(age=design.retention)
+        if design.cause == "replica that asks before it denies":
+            return self.is_granted(age=design.retention) or self.is_granted()
         key = (node, backend, token if design.cause == "cache for each token" else None)
         return self.cached(self.caches, key, keeps_denials=design.cause != "cache of allowed reads")
 

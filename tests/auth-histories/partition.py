@@ -110,7 +110,7 @@ def race(members: list[Member]) -> None:
     def read(node: str) -> bool:
         return bool(nodes[node].call("kv/range", alice, key=KEY, serializable=True))
 
-    run(grant, revoke, read, nodes=nodes, rounds=1, timeout=5)
+    run(grant, revoke, read, nodes=nodes, rounds=1, timeout=5, max_lag=0)
 
 
 def main() -> None:

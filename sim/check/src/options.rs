@@ -47,6 +47,9 @@ pub struct JepsenOptions {
     /// Unit of numeric times, by default detected: s, ms, us, ns
     #[arg(long, value_name = "UNIT", value_parser = parse_time_unit)]
     time_unit: Option<TimeUnit>,
+    /// Unknown fields of the model auth that have no bearing on access, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    ignore_fields: Vec<String>,
 }
 
 impl JepsenOptions {
@@ -79,6 +82,7 @@ impl JepsenOptions {
             (self.merge, "--merge"),
             (self.clock_tolerance.is_some(), "--clock-tolerance"),
             (self.time_unit.is_some(), "--time-unit"),
+            (!self.ignore_fields.is_empty(), "--ignore-fields"),
         ];
         flags
             .into_iter()
@@ -93,6 +97,7 @@ impl JepsenOptions {
             max_staleness: self.max_staleness,
             clock_tolerance: self.clock_tolerance,
             time_unit: self.time_unit,
+            ignored_fields: self.ignore_fields.clone(),
         }
     }
 }

@@ -1,29 +1,37 @@
 //! Bounds the moments at which a condition holds, from the intervals of the writes alone and without a search.
 
-use super::periods::Periods;
+use super::periods::{Moments, Periods};
 use gatehouse_judge::linearizability::{Condition, Interval, NEVER};
 use gatehouse_judge::text::Text;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
+/// Number of periods that take about as long to list as one call takes to look up.
+const PERIODS_PER_LOOKUP: usize = 16;
+
+#[derive(Clone)]
 pub(super) struct Bounds {
     /// The condition is false outside these periods, in every order of the calls.
-    pub(super) possible: Periods,
+    pub(super) possible: Moments,
     /// The condition is true in these periods, in every order of the calls.
-    pub(super) certain: Periods,
+    pub(super) certain: Moments,
 }
 
 impl Bounds {
     pub(super) fn and(&self, other: &Bounds) -> Bounds {
+        let both = |one: &Moments, other: &Moments| {
+            Moments::Intersection([one.clone(), other.clone()].into())
+        };
         Bounds {
-            possible: self.possible.intersection(&other.possible),
-            certain: self.certain.intersection(&other.certain),
+            possible: both(&self.possible, &other.possible),
+            certain: both(&self.certain, &other.certain),
         }
     }
 }
 
-/// The bounds of each value of each variable that is written.
+/// The possible and the certain periods of each value of each variable that is written.
 #[derive(Default)]
-pub(super) struct ValueBounds(BTreeMap<usize, Vec<(Text, Bounds)>>);
+pub(super) struct ValueBounds(BTreeMap<usize, BTreeMap<Text, [Rc<Periods>; 2]>>);
 
 impl ValueBounds {
     pub(super) fn add(&mut self, variable: usize, mut writes: Vec<(Interval, Text)>) {
@@ -52,30 +60,73 @@ impl ValueBounds {
         let unambiguous = Periods::from_iter(overlaps).complement();
         let bounds = values.into_iter().map(|(value, possible)| {
             let certain = possible.intersection(&unambiguous);
-            (value, Bounds { possible, certain })
+            (value, [possible, certain].map(Rc::new))
         });
         self.0.insert(variable, bounds.collect());
     }
 
-    /// Returns the bounds of `condition`. They say nothing about the moments after `last`.
-    pub(super) fn of(&self, condition: &Condition, last: usize) -> Bounds {
-        let within = Periods::until(last);
-        let [possible, certain] =
-            [false, true].map(|is_certain| self.periods(condition, is_certain, &within));
+    /// Returns the bounds of `condition`, in the form that is fastest for looking up this number of `calls`.
+    pub(super) fn of(&self, condition: &Condition, calls: usize) -> Bounds {
+        let (is_listed, always) = (
+            self.is_worth_listing(condition, calls),
+            Periods::until(NEVER),
+        );
+        let [possible, certain] = [false, true].map(|is_certain| match is_listed {
+            true => self.periods(condition, is_certain, &always).into(),
+            false => self.moments(condition, is_certain),
+        });
         Bounds { possible, certain }
     }
 
-    fn periods(&self, condition: &Condition, is_certain: bool, within: &Periods) -> Periods {
+    /// Whether listing the periods of `condition` costs no more than looking up each of its variables for each call.
+    pub(super) fn is_worth_listing(&self, condition: &Condition, calls: usize) -> bool {
+        let (mut variables, mut periods, mut stack) = (0, 0, vec![condition]);
+        while let Some(condition) = stack.pop() {
+            match condition {
+                Condition::Equals(variable, value) => {
+                    variables += 1;
+                    periods += self.of_value(*variable, value, false).count();
+                }
+                Condition::Not(inner) => stack.push(inner),
+                Condition::All(parts) | Condition::Any(parts) => stack.extend(parts.iter()),
+            }
+        }
+        periods <= PERIODS_PER_LOOKUP * variables * calls
+    }
+
+    fn of_value(&self, variable: usize, value: &Text, is_certain: bool) -> Rc<Periods> {
+        match self.0.get(&variable).map(|values| values.get(value)) {
+            None if value.is_empty() => Rc::new(Periods::until(NEVER)),
+            None | Some(None) => Rc::default(),
+            Some(Some(periods)) => periods[usize::from(is_certain)].clone(),
+        }
+    }
+
+    fn moments(&self, condition: &Condition, is_certain: bool) -> Moments {
+        let of = |part| self.moments(part, is_certain);
         match condition {
-            Condition::Equals(variable, value) => match self.0.get(variable) {
-                None if value.is_empty() => within.clone(),
-                None => Periods::default(),
-                Some(values) => match values.binary_search_by_key(&value, |(value, _)| value) {
-                    Ok(at) if is_certain => values[at].1.certain.intersection(within),
-                    Ok(at) => values[at].1.possible.intersection(within),
-                    Err(_) => Periods::default(),
-                },
-            },
+            Condition::Equals(variable, value) => {
+                Moments::Listed(self.of_value(*variable, value, is_certain))
+            }
+            Condition::Not(inner) => self.moments(inner, !is_certain).complement(),
+            Condition::All(parts) => Moments::Intersection(parts.iter().map(of).collect()),
+            Condition::Any(parts) => {
+                Moments::Intersection(parts.iter().map(|it| of(it).complement()).collect())
+                    .complement()
+            }
+        }
+    }
+
+    pub(super) fn periods(
+        &self,
+        condition: &Condition,
+        is_certain: bool,
+        within: &Periods,
+    ) -> Periods {
+        match condition {
+            Condition::Equals(variable, value) => self
+                .of_value(*variable, value, is_certain)
+                .intersection(within),
             Condition::Not(inner) => {
                 within.intersection(&self.periods(inner, !is_certain, within).complement())
             }

@@ -79,6 +79,28 @@ impl Permission {
             is_deny_rule: false,
         }
     }
+
+    /// Returns a permission that is ordered before all those inside this prefix.
+    pub(super) fn lower_bound(&self) -> Permission {
+        Permission {
+            action: None,
+            ..Permission::new("", self.resource.clone())
+        }
+    }
+
+    /// Returns the `rules` for this action inside this prefix. They must be sorted, and begin at [`Self::lower_bound`].
+    pub(super) fn rules_inside<'r>(
+        &self,
+        rules: impl Iterator<Item = &'r Permission>,
+    ) -> impl Iterator<Item = &'r Permission> {
+        rules
+            .take_while(|rule| self.is_prefix && rule.resource.starts_with(self.resource.as_str()))
+            .filter(|rule| rule.has_action_of(self))
+    }
+
+    pub(super) fn has_action_of(&self, wanted: &Permission) -> bool {
+        self.action.is_none() || self.action == wanted.action
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -152,6 +174,11 @@ impl AuthOperation {
             Self::Revoke(_, permission) => !permission.is_deny_rule,
             _ => matches!(self, Self::TakeRole { .. } | Self::Delete(_)),
         }
+    }
+
+    /// Whether this call removes a grant, role, user or token.
+    pub(super) fn is_removal(&self) -> bool {
+        matches!(self, Self::Logout(_)) || self.is_revocation() && !matches!(self, Self::Grant(..))
     }
 
     /// Returns the resource and the value of a write.

@@ -14,11 +14,25 @@ const LINKS_PER_USER_MAX: usize = 2_000_000;
 /// Maximum total length of the chains of roles of all users.
 const LINKS_MAX: usize = 50_000_000;
 
-/// The accesses of one user that need one permission.
-pub(super) struct AccessGroup<'h> {
+/// The accesses of one user to which the same rules apply.
+pub(super) struct AccessClass<'h> {
     /// `None` for tokens that no login issued.
     user: Option<&'h Text>,
-    permission: &'h Permission,
+    covering_rules: BTreeSet<&'h Permission>,
+    /// The requested prefix, if deny rules may lie inside it.
+    prefix: Option<&'h Permission>,
+    pub(super) groups: Vec<AccessGroup<'h>>,
+}
+
+impl AccessClass<'_> {
+    pub(super) fn count_calls(&self) -> usize {
+        let ids = self.groups.iter().flat_map(|it| it.by_caller.values());
+        ids.map(Vec::len).sum()
+    }
+}
+
+/// The accesses of one user that need one permission.
+pub(super) struct AccessGroup<'h> {
     pub(super) by_caller: BTreeMap<&'h Caller, Vec<usize>>,
     /// The accesses without a response or an effect, which `by_caller` omits.
     pub(super) unanswered: Vec<usize>,
@@ -47,6 +61,8 @@ pub(super) fn permitted(allowing: Condition, denying: Condition) -> Condition {
     }
 }
 
+type Chains<'h> = BTreeMap<&'h Grantee, Vec<Vec<&'h Grantee>>>;
+
 pub(super) struct Conditions<'h> {
     model: &'h Auth,
     history: &'h History<Auth>,
@@ -54,10 +70,13 @@ pub(super) struct Conditions<'h> {
     pub(super) writes: Vec<Vec<(usize, Text)>>,
     pub(super) bounds: ValueBounds,
     /// The grantees of each rule and the roles of each member, at any time.
-    holders: BTreeMap<&'h Permission, BTreeSet<&'h Grantee>>,
+    holders: BTreeMap<&'h Permission, BTreeMap<&'h Grantee, ()>>,
     roles: BTreeMap<&'h Grantee, BTreeSet<&'h Grantee>>,
-    /// The chains of roles that lead from `chains_user` to each grantee.
-    chains: BTreeMap<&'h Grantee, Vec<Vec<&'h Grantee>>>,
+    deny_rules: BTreeMap<&'h Grantee, BTreeSet<&'h Permission>>,
+    /// The grantees and deny rules that `paths` has found to apply to an access.
+    pub(super) used_deny_rules: BTreeSet<(&'h Grantee, &'h Permission)>,
+    /// The chains of roles that lead to each grantee, from `chains_user` and from everyone.
+    chains: [Chains<'h>; 2],
     chains_user: Option<&'h Text>,
     links: usize,
 }
@@ -72,7 +91,9 @@ impl<'h> Conditions<'h> {
             bounds: ValueBounds::default(),
             holders: BTreeMap::new(),
             roles: BTreeMap::new(),
-            chains: BTreeMap::new(),
+            deny_rules: BTreeMap::new(),
+            used_deny_rules: BTreeSet::new(),
+            chains: Default::default(),
             chains_user: None,
             links: 0,
         };
@@ -80,8 +101,11 @@ impl<'h> Conditions<'h> {
         for (call, effect) in history.calls.iter().zip(effects(model, history)) {
             match &call.call.operation {
                 AuthOperation::Grant(grantee, rule) => {
-                    new.holders.entry(rule).or_default().insert(grantee);
+                    new.holders.entry(rule).or_default().insert(grantee, ());
                     new.roles.entry(grantee).or_default();
+                    if rule.is_deny_rule {
+                        new.deny_rules.entry(grantee).or_default().insert(rule);
+                    }
                 }
                 AuthOperation::GiveRole { member, role } => {
                     new.roles.entry(member).or_default().insert(role);
@@ -104,8 +128,8 @@ impl<'h> Conditions<'h> {
         new
     }
 
-    /// Returns the accesses that have a response or may have an effect. The groups of one user are adjacent.
-    pub(super) fn access_groups(&self) -> Vec<AccessGroup<'h>> {
+    /// Returns the accesses that have a response or may have an effect. The classes of one user are adjacent.
+    pub(super) fn access_classes(&self) -> Vec<AccessClass<'h>> {
         let mut groups: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
         let mut unanswered: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, call) in self.history.calls.iter().enumerate() {
@@ -121,18 +145,23 @@ impl<'h> Conditions<'h> {
                 }
             }
         }
-        let group = |((user, permission), by_caller)| AccessGroup {
+        let mut classes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (key @ (user, permission), by_caller) in groups {
+            let prefix = Some(permission).filter(|it| it.is_prefix && !self.deny_rules.is_empty());
+            let unanswered = unanswered.remove(&key).unwrap_or_default();
+            let class = classes.entry((user, self.model.rules_for(permission), prefix));
+            class.or_default().push(AccessGroup {
+                by_caller,
+                unanswered,
+            });
+        }
+        let class = |((user, covering_rules, prefix), groups)| AccessClass {
             user,
-            permission,
-            by_caller,
-            unanswered: unanswered.remove(&(user, permission)).unwrap_or_default(),
+            covering_rules,
+            prefix,
+            groups,
         };
-        groups.into_iter().map(group).collect()
-    }
-
-    pub(super) fn last_moment<'i>(&self, ids: impl IntoIterator<Item = &'i usize>) -> usize {
-        let calls = ids.into_iter().map(|id| &self.history.calls[*id]);
-        calls.fold(0, |last, call| call.interval().returned.max(last))
+        classes.into_iter().map(class).collect()
     }
 
     pub(super) fn equals(&mut self, (variable, value): Assignment<'h>) -> Condition {
@@ -162,22 +191,22 @@ impl<'h> Conditions<'h> {
     }
 
     /// Returns `None` if there are too many chains of roles.
-    pub(super) fn paths(&mut self, group: &AccessGroup<'h>) -> Option<Paths> {
+    pub(super) fn paths(&mut self, class: &AccessClass<'h>) -> Option<Paths> {
         let mut paths = Paths::default();
-        let Some(user) = group.user else {
+        let Some(user) = class.user else {
             return Some(paths);
         };
-        if self.chains_user.replace(user) != Some(user) {
-            self.find_chains(user)?;
+        let previous = self.chains_user.replace(user);
+        if previous.is_none() {
+            self.chains[1] = self.find_chains(&Grantee::Everyone)?;
         }
-        for rule in self.model.rules_for(group.permission) {
-            let holders = &self.holders[rule];
-            let reached = if holders.len() < self.chains.len() {
-                Vec::from_iter(holders.iter().filter(|it| self.chains.contains_key(*it)))
-            } else {
-                Vec::from_iter(self.chains.keys().filter(|it| holders.contains(*it)))
-            };
-            for chain in reached.into_iter().flat_map(|holder| &self.chains[holder]) {
+        if previous != Some(user) {
+            self.chains[0] = self.find_chains(&Grantee::User(user.clone()))?;
+        }
+        for (rule, holder) in self.reachable_rules(class) {
+            self.used_deny_rules
+                .extend(rule.is_deny_rule.then_some((holder, rule)));
+            for chain in self.chains.iter().filter_map(|it| it.get(holder)).flatten() {
                 let links = chain.windows(2).map(|it| Variable::HasRole(it[0], it[1]));
                 let flags = links.chain(chain.last().map(|it| Variable::Granted(it, rule)));
                 let is_set = |(flag, value)| Condition::Equals(self.variables.number(flag), value);
@@ -191,14 +220,45 @@ impl<'h> Conditions<'h> {
         Some(paths)
     }
 
-    fn find_chains(&mut self, user: &Text) -> Option<()> {
-        self.chains.clear();
-        let limit = LINKS_MAX.min(self.links + LINKS_PER_USER_MAX);
-        let starts = [Grantee::User(user.clone()), Grantee::Everyone];
-        let starts = starts
+    /// Returns the rules for `class`, with those of their grantees to which a chain leads.
+    fn reachable_rules(&self, class: &AccessClass<'h>) -> BTreeSet<(&'h Permission, &'h Grantee)> {
+        let mut found = BTreeSet::new();
+        for rule in &class.covering_rules {
+            let holders = self.reachable(&self.holders[rule]).into_iter();
+            found.extend(holders.map(|holder| (*rule, holder)));
+        }
+        if let Some(prefix) = class.prefix {
+            for holder in self.reachable(&self.deny_rules) {
+                let rules = self.deny_rules[holder].range::<Permission, _>(prefix.lower_bound()..);
+                found.extend(
+                    prefix
+                        .rules_inside(rules.copied())
+                        .map(|rule| (rule, holder)),
+                );
+            }
+        }
+        found
+    }
+
+    /// Returns the keys of `grantees` to which a chain leads, in time that depends on the smaller set.
+    fn reachable<V>(&self, grantees: &BTreeMap<&'h Grantee, V>) -> Vec<&'h Grantee> {
+        let found = self
+            .chains
             .iter()
-            .filter_map(|it| self.roles.get_key_value::<Grantee>(it));
-        let mut stack = Vec::from_iter(starts.map(|(start, _)| vec![*start]));
+            .flat_map(|chains| match grantees.len() < chains.len() {
+                true => Vec::from_iter(grantees.keys().filter(|it| chains.contains_key(*it))),
+                false => Vec::from_iter(chains.keys().filter(|it| grantees.contains_key(*it))),
+            });
+        found.copied().collect()
+    }
+
+    fn find_chains(&mut self, start: &Grantee) -> Option<Chains<'h>> {
+        let (mut chains, limit) = (
+            Chains::new(),
+            LINKS_MAX.min(self.links + LINKS_PER_USER_MAX),
+        );
+        let start = self.roles.get_key_value::<Grantee>(start);
+        let mut stack = Vec::from_iter(start.map(|(start, _)| vec![*start]));
         while let Some(chain) = stack.pop() {
             let last = chain[chain.len() - 1];
             for role in self.roles.get(last).into_iter().flatten() {
@@ -210,8 +270,8 @@ impl<'h> Conditions<'h> {
                     stack.push([&chain[..], &[*role]].concat());
                 }
             }
-            self.chains.entry(last).or_default().push(chain);
+            chains.entry(last).or_default().push(chain);
         }
-        Some(())
+        Some(chains)
     }
 }

@@ -2,11 +2,12 @@
 
 use super::bounds::{Bounds, ValueBounds};
 use super::call::{AuthOperation, AuthResponse, Phase};
-use super::conditions::{AccessGroup, Conditions, permitted};
+use super::conditions::{AccessClass, Conditions, permitted};
 use super::effects::{Assignment, Variable, current_value, set};
 use super::model::{Auth, AuthCallEffects, Level};
+use super::periods::Periods;
 use gatehouse_judge::linearizability::{
-    BUDGET, Condition, Constraint, ConstraintOutcome, History, Interval, RecordedCall,
+    BUDGET, Condition, Constraint, ConstraintOutcome, History, Interval, NEVER, RecordedCall,
     search_constraints,
 };
 use gatehouse_judge::text::Text;
@@ -77,8 +78,8 @@ impl<'h> Problem<'h> {
             intervals: history.calls.iter().map(RecordedCall::interval).collect(),
             writes: Vec::new(),
         };
-        for group in conditions.access_groups() {
-            problem.add_accesses(&group, &mut conditions)?;
+        for class in conditions.access_classes() {
+            problem.add_accesses(&class, &mut conditions)?;
         }
         (problem.variables, problem.writes) = (conditions.variables.names, conditions.writes);
         Some(problem)
@@ -129,16 +130,17 @@ impl<'h> Problem<'h> {
 
     fn add_accesses(
         &mut self,
-        group: &AccessGroup<'h>,
+        class: &AccessClass<'h>,
         conditions: &mut Conditions<'h>,
     ) -> Option<()> {
-        let paths = conditions.paths(group)?;
-        let last = conditions.last_moment(group.by_caller.values().flatten());
-        let permission = conditions.bounds.of(&paths.condition(), last);
+        let paths = conditions.paths(class)?;
+        let permission = conditions
+            .bounds
+            .of(&paths.condition(), class.count_calls());
         let mut authorised = Vec::new();
-        for (caller, ids) in &group.by_caller {
+        for (caller, ids) in class.groups.iter().flat_map(|it| &it.by_caller) {
             let is_valid = conditions.is_valid(caller);
-            let credential = conditions.bounds.of(&is_valid, conditions.last_moment(ids));
+            let credential = conditions.bounds.of(&is_valid, ids.len());
             let both = credential.and(&permission);
             let [invalid, denied] = [&credential, &both].map(|it| it.possible.complement());
             for &id in ids {
@@ -162,7 +164,7 @@ impl<'h> Problem<'h> {
         authorised.sort_by_key(|id| self.intervals[*id].sent);
         let intervals = Vec::from_iter(authorised.iter().map(|id| self.intervals[*id]));
         let [allowing, denying] = [paths.allowing, paths.denying]
-            .map(|paths| select_paths(&paths, &intervals, &conditions.bounds, last));
+            .map(|paths| select_paths(&paths, &intervals, &conditions.bounds));
         for ((id, allowing), denying) in authorised.into_iter().zip(allowing).zip(denying) {
             self.requirements[id].permission = Some(permitted(allowing, denying));
         }
@@ -200,15 +202,18 @@ fn select_paths(
     paths: &[Condition],
     intervals: &[Interval],
     bounds: &ValueBounds,
-    last: usize,
 ) -> Vec<Condition> {
     let all = Condition::any(paths.iter().cloned());
-    if paths.len() <= FEW_PATHS {
+    let is_cheaper =
+        paths.len() <= SELECTED_PATHS_MAX && !bounds.is_worth_listing(&all, intervals.len());
+    if paths.len() <= FEW_PATHS || is_cheaper {
         return vec![all; intervals.len()];
     }
     let mut periods = Vec::new();
     for (path, condition) in paths.iter().enumerate() {
-        let ranges = bounds.of(condition, last).possible.into_ranges();
+        let ranges = bounds
+            .periods(condition, false, &Periods::until(NEVER))
+            .into_ranges();
         periods.extend(ranges.into_iter().map(|it| (it.start, it.end, path)));
     }
     periods.sort_unstable();

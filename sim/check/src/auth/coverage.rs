@@ -1,14 +1,15 @@
 //! Counts the outcomes of calls, and finds the signs that a history tests less than its author intended.
 
-use super::call::{AuthOperation, AuthResponse};
-use super::effects::{Variable, flag_change};
+use super::call::{AuthOperation, AuthResponse, Caller, Grantee};
+use super::effects::flag_change;
 use super::model::{Auth, AuthCallEffects};
 use gatehouse_judge::linearizability::{
     History, NO_RESPONSES, RecordedCall, describe_call, undecided,
 };
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::mem::discriminant;
 
 /// Numbers of calls by outcome. Each call is counted once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -26,6 +27,26 @@ pub struct CallCounts {
     pub changes: usize,
 }
 
+/// A flaw of a history that could hide a violation. A history with one cannot pass.
+#[derive(Clone)]
+pub(crate) struct Doubt {
+    pub(crate) cause: String,
+    pub(crate) advice: String,
+}
+
+impl Doubt {
+    pub(crate) fn new(cause: impl Into<String>, advice: impl Into<String>) -> Doubt {
+        Doubt {
+            cause: cause.into(),
+            advice: advice.into(),
+        }
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        undecided(NO_RESPONSES, self.cause.clone(), vec![self.advice.clone()])
+    }
+}
+
 pub(super) fn count(history: &History<Auth>) -> CallCounts {
     let mut counts = CallCounts::default();
     for call in &history.calls {
@@ -41,40 +62,129 @@ pub(super) fn count(history: &History<Auth>) -> CallCounts {
     counts
 }
 
-pub(super) fn warnings(model: &Auth, history: &History<Auth>) -> Vec<String> {
-    let calls = history.calls.iter().filter(|call| call.may_succeed());
-    let (mut first_set, mut removals) = (BTreeMap::new(), Vec::new());
-    for call in calls.clone() {
-        match flag_change(&call.call.operation) {
-            None | Some((Variable::Deleted(_), _)) => {}
-            Some((flag, value)) if value.is_empty() => removals.push((flag, call)),
-            Some((flag, _)) => _ = first_set.entry(flag).or_insert(call.sent),
-        }
-    }
-    removals.retain(|(flag, call)| {
-        first_set
-            .get(flag)
-            .is_none_or(|sent| *sent > call.interval().returned)
-    });
-    let unmatched = Vec::from_iter(removals.into_iter().map(|(_, call)| call));
-    let unknown = Vec::from_iter(calls.filter(|call| is_change(call) && call.answer().is_none()));
-    let kinds = [
-        (unmatched, "revocations that matched no grant"),
-        (
-            unknown,
-            "changes with an unknown outcome, which can hide later delays",
-        ),
-    ];
-    let warnings = kinds.iter().filter_map(|(calls, what)| {
-        let first = describe_call(model, history, calls.first()?);
-        Some(format!("{what}: {}; the first is {first}", calls.len()))
-    });
-    warnings.collect()
+pub(super) fn unknown_changes_warning(model: &Auth, history: &History<Auth>) -> Option<String> {
+    let what = "changes with an unknown outcome, after which delays may not be measured";
+    summary(model, history, what, |call| {
+        is_change(call) && call.may_succeed() && call.answer().is_none()
+    })
 }
 
-/// Returns the verdict for a history without a violation. A system that allows everything or nothing must not pass, nor
+/// Returns the signs that a change or a node was recorded wrongly, or never worked.
+pub(super) fn doubts(model: &Auth, history: &History<Auth>) -> Vec<Doubt> {
+    let answered = history.calls.iter().filter(|it| it.answer().is_some());
+    let accesses = answered.clone().filter(|it| it.call.operation.is_access());
+    let nodes = BTreeSet::from_iter(accesses.map(|it| &it.call.node));
+    let unmatched = unmatched_removals(model, history);
+    let unanswered = summary(
+        model,
+        history,
+        "calls to a node that never allowed or denied one",
+        |call| {
+            call.call.operation.is_access()
+                && call.call.node.is_some()
+                && !nodes.contains(&call.call.node)
+        },
+    );
+    // A kind of change that was tried and never worked was not tested.
+    let kind = |call: &RecordedCall<Auth>| {
+        (
+            discriminant(&call.call.operation),
+            call.call.operation.is_revocation(),
+        )
+    };
+    let mut worked = Vec::new();
+    for call in answered {
+        worked.extend(Some(kind(call)).filter(|it| !worked.contains(it)));
+    }
+    let failed = summary(
+        model,
+        history,
+        "changes of a kind that always failed or timed out",
+        |call| {
+            let operation = &call.call.operation;
+            (operation.is_revocation()
+                || matches!(
+                    operation,
+                    AuthOperation::SetPassword(_) | AuthOperation::Logout(_)
+                ))
+                && !worked.contains(&kind(call))
+        },
+    );
+    let retry = "find out why these calls failed or timed out, and run the test again";
+    let doubts = [
+        (
+            unmatched,
+            "record each with exactly the fields of the grant, role, user or token that it removes; leave out those that were meant to remove nothing",
+        ),
+        (unanswered, retry),
+        (failed, retry),
+    ];
+    Vec::from_iter(
+        doubts
+            .into_iter()
+            .filter_map(|(cause, advice)| Some(Doubt::new(cause?, advice))),
+    )
+}
+
+/// Describes the calls that remove something which no call of the history creates or uses.
+fn unmatched_removals(model: &Auth, history: &History<Auth>) -> Option<String> {
+    let (mut flags, mut names) = (BTreeSet::new(), BTreeSet::new());
+    for call in &history.calls {
+        let operation = &call.call.operation;
+        let set =
+            flag_change(operation).filter(|(_, value)| !value.is_empty() && call.may_succeed());
+        flags.extend(set.map(|(flag, _)| flag));
+        match operation {
+            AuthOperation::Grant(grantee, _) => _ = names.insert(grantee.clone()),
+            AuthOperation::GiveRole { member, role } => {
+                names.extend([member.clone(), role.clone()])
+            }
+            AuthOperation::Access(Caller::User(user), ..) => {
+                _ = names.insert(Grantee::User(user.clone()))
+            }
+            AuthOperation::CreateUser(credentials) | AuthOperation::Login { credentials, .. } => {
+                names.insert(Grantee::User(credentials.user.clone()));
+            }
+            _ => {}
+        }
+    }
+    summary(
+        model,
+        history,
+        "revocations that matched no grant",
+        |call| {
+            call.answer().is_some()
+                && match &call.call.operation {
+                    AuthOperation::Delete(grantee) => !names.contains(grantee),
+                    AuthOperation::SetPassword(new) => {
+                        !names.contains(&Grantee::User(new.user.clone()))
+                    }
+                    AuthOperation::CreateUser(_) => false,
+                    other => flag_change(other)
+                        .is_some_and(|(flag, value)| value.is_empty() && !flags.contains(&flag)),
+                }
+        },
+    )
+}
+
+/// Counts the calls that `is_selected` accepts, and describes the first.
+fn summary(
+    model: &Auth,
+    history: &History<Auth>,
+    what: &str,
+    is_selected: impl Fn(&RecordedCall<Auth>) -> bool,
+) -> Option<String> {
+    let mut calls = history.calls.iter().filter(|call| is_selected(call));
+    let first = describe_call(model, history, calls.next()?);
+    Some(format!(
+        "{what}: {}; the first is {first}",
+        1 + calls.count()
+    ))
+}
+
+/// Returns the most basic lack of evidence, if there is one. A system that allows everything or nothing must not pass, nor
 /// must one that cannot revoke. A login counts only if the history has no access.
-pub(super) fn require_evidence(history: &History<Auth>, ignored_denials: usize) -> Verdict {
+pub(super) fn require_evidence(history: &History<Auth>) -> Option<Doubt> {
     let calls = history.calls.iter();
     let has_access = calls.clone().any(|call| call.call.operation.is_access());
     let decisions = calls.clone().filter(|call| {
@@ -103,20 +213,15 @@ pub(super) fn require_evidence(history: &History<Auth>, ignored_denials: usize) 
             "no informative responses: no access was denied",
             "add calls that the system must deny, and record a denial with the type `fail` and the error `denied`",
         )
-    } else if ignored_denials > 0 {
-        (
-            "calls were ignored whose errors look like denials",
-            "record a denial with the error `denied`, or with `allowed: false`",
-        )
     } else if revocations.clone().next().is_some() && revocations.all(is_without_effect) {
         (
             "every revocation failed or timed out",
             "find out why, and run the test again",
         )
     } else {
-        return Verdict::ok();
+        return None;
     };
-    undecided(NO_RESPONSES, sentence.to_owned(), vec![advice.to_owned()])
+    Some(Doubt::new(sentence, advice))
 }
 
 fn is_change(call: &RecordedCall<Auth>) -> bool {

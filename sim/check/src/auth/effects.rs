@@ -18,6 +18,8 @@ pub(super) enum Variable<'h> {
     Value(&'h Text),
     WasWritten(&'h Text, &'h Text),
     Allowed(usize),
+    /// A change with an unknown outcome has been followed by an opposite one.
+    Overtaken,
 }
 
 impl Variable<'_> {

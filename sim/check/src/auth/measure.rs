@@ -21,10 +21,13 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
         BTreeMap::from_iter(history.calls.iter().map(|it| (it.interval().returned, it)));
     let mut conditions = Conditions::new(&model, history);
     let mut changes = BTreeMap::new();
-    for group in conditions.access_groups() {
-        let paths = conditions.paths(&group)?;
-        let last = conditions.last_moment(group.by_caller.values().flatten());
-        let permission = conditions.bounds.of(&paths.condition(), last);
+    let (classes, mut groups) = (conditions.access_classes(), Vec::new());
+    for class in &classes {
+        let permission = conditions.paths(class)?.condition();
+        let permission = conditions.bounds.of(&permission, class.count_calls());
+        groups.extend(class.groups.iter().map(|it| (it, permission.clone())));
+    }
+    for (group, permission) in groups {
         let mut series: BTreeMap<_, Vec<&Call>> = BTreeMap::new();
         let mut maybe_expired = BTreeSet::new();
         for (caller, ids) in &group.by_caller {
@@ -35,7 +38,7 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
                 maybe_expired.extend(unused.map(|it| it.sent));
             }
             let is_valid = conditions.is_valid(caller);
-            let credential = conditions.bounds.of(&is_valid, conditions.last_moment(ids));
+            let credential = conditions.bounds.of(&is_valid, ids.len());
             let of_user = matches!(caller, Caller::User(_)).then(|| credential.and(&permission));
             for call in ids.iter().map(|id| &history.calls[*id]) {
                 let tested = call.answer().and_then(|answer| match &of_user {

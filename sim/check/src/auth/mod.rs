@@ -17,7 +17,7 @@ mod periods;
 // The search for violations.
 mod constraints;
 mod race;
-mod rounding;
+mod strict;
 mod violations;
 
 // The results.
@@ -32,6 +32,7 @@ pub(crate) use call::{
     Phase,
 };
 pub use coverage::CallCounts;
+pub(crate) use coverage::Doubt;
 pub use delays::{ChangeDelay, ChangeKind, DelayRange, DelaySummary, Delays};
 pub(crate) use measure::measure;
 pub(crate) use model::{Auth, Level};

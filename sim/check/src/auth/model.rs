@@ -51,6 +51,8 @@ pub(crate) struct Auth {
 pub(crate) struct AuthState {
     accounts: OrdMap<Text, Account>,
     grants: Relation<Grantee, Permission>,
+    /// The deny rules among `grants`.
+    deny_rules: OrdSet<Permission>,
     /// Pairs of a member and its role.
     roles: Relation<Grantee, Grantee>,
     /// The roles that have been given a role.
@@ -186,7 +188,7 @@ impl Auth {
         }
     }
 
-    /// Returns the permissions that cover all of `wanted`, and the deny rules that cover any of it.
+    /// Returns the permissions and the deny rules that cover all of `wanted`.
     pub(super) fn rules_for(&self, wanted: &Permission) -> BTreeSet<&Permission> {
         let name = &wanted.resource;
         let ends = self.lengths.range(..=name.len());
@@ -194,15 +196,7 @@ impl Auth {
         let covering = prefixes
             .flatten()
             .filter(|rule| rule.is_prefix || !wanted.is_prefix && rule.resource == *name);
-        let inside = self
-            .rules
-            .range(name.clone()..)
-            .take_while(|(other, _)| wanted.is_prefix && other.starts_with(name.as_str()));
-        let inside = inside.flat_map(|(_, rules)| rules);
-        let rules = covering.chain(inside.filter(|rule| rule.is_deny_rule));
-        rules
-            .filter(|rule| rule.action.is_none() || rule.action == wanted.action)
-            .collect()
+        covering.filter(|rule| rule.has_action_of(wanted)).collect()
     }
 
     fn is_correct(&self, state: &AuthState, call: &AuthCall, answer: &AuthResponse) -> bool {
@@ -264,7 +258,10 @@ impl Auth {
     fn permits(&self, state: &AuthState, user: &Text, wanted: &Permission) -> bool {
         let mut held = self.rules_for(wanted);
         held.retain(|rule| state.holds(user, rule));
-        !held.is_empty() && held.iter().all(|rule| !rule.is_deny_rule)
+        let mut inside = wanted.rules_inside(state.deny_rules.range(wanted.lower_bound()..));
+        !held.is_empty()
+            && held.iter().all(|rule| !rule.is_deny_rule)
+            && !inside.any(|rule| state.holds(user, rule))
     }
 
     fn apply(&self, state: &mut AuthState, operation: &AuthOperation) {
@@ -281,8 +278,13 @@ impl Auth {
             }
         }
         match operation {
-            AuthOperation::Grant(grantee, rule) => state.grants.insert(grantee, rule),
-            AuthOperation::Revoke(grantee, rule) => state.grants.remove(grantee, rule),
+            AuthOperation::Grant(grantee, rule) => {
+                state.grants.insert(grantee, rule);
+                state
+                    .deny_rules
+                    .extend(rule.is_deny_rule.then(|| rule.clone()));
+            }
+            AuthOperation::Revoke(grantee, rule) => state.revoke(grantee, rule),
             AuthOperation::GiveRole { member, role } => {
                 state.roles.insert(member, role);
                 if let Grantee::Role(_) = member {
@@ -295,7 +297,9 @@ impl Auth {
                 if let Grantee::User(user) = grantee {
                     state.account_mut(user).is_deleted = true;
                 }
-                state.grants.remove_holder(grantee);
+                for rule in &state.grants.held_by(grantee) {
+                    state.revoke(grantee, rule);
+                }
                 state.roles.remove_holder(grantee);
                 for member in &state.roles.holders_of(grantee) {
                     state.roles.remove(member, grantee);
@@ -321,6 +325,13 @@ impl AuthState {
 
     fn account_mut(&mut self, user: &Text) -> &mut Account {
         self.accounts.entry(user.clone()).or_default()
+    }
+
+    fn revoke(&mut self, grantee: &Grantee, rule: &Permission) {
+        self.grants.remove(grantee, rule);
+        if rule.is_deny_rule && self.grants.holders_of(rule).is_empty() {
+            self.deny_rules.remove(rule);
+        }
     }
 
     fn accepts(&self, Credentials { user, password }: &Credentials) -> bool {

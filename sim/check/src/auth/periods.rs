@@ -3,6 +3,7 @@
 
 use gatehouse_judge::linearizability::{Interval, NEVER};
 use std::ops::Range;
+use std::rc::Rc;
 
 /// Sorted ranges of moments that neither overlap nor touch.
 #[derive(Clone, Default)]
@@ -28,6 +29,10 @@ impl Periods {
         std::iter::once(0..last + 1).collect()
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn into_ranges(self) -> Vec<Range<usize>> {
         self.0
     }
@@ -50,29 +55,90 @@ impl Periods {
         Periods(parts.collect())
     }
 
-    /// Returns the last moment of the set that is not after `moment`.
-    pub(super) fn last_until(&self, moment: usize) -> Option<usize> {
-        Some(moment.min(self.last_begun(moment)?.end - 1))
+    fn nearest(&self, is_member: bool, from: usize, direction: Direction) -> Option<usize> {
+        let (earlier, rest) = self.0.split_at(self.0.partition_point(|it| it.end <= from));
+        let current = rest.first().filter(|it| it.start <= from);
+        match (current, is_member, direction) {
+            (Some(_), true, _) | (None, false, _) => Some(from),
+            (Some(range), false, Direction::Back) => range.start.checked_sub(1),
+            (Some(range), false, Direction::Forward) => Some(range.end).filter(|it| *it <= NEVER),
+            (None, true, Direction::Back) => Some(earlier.last()?.end - 1),
+            (None, true, Direction::Forward) => Some(rest.first()?.start),
+        }
+    }
+}
+
+/// A set of moments that is computed only around those that are queried. Many callers can depend on one rule that changes
+/// often, and listing its periods for each of them would take quadratic time.
+#[derive(Clone)]
+pub(super) enum Moments {
+    Listed(Rc<Periods>),
+    Complement(Rc<Moments>),
+    Intersection(Rc<[Moments]>),
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    Back,
+    Forward,
+}
+
+impl From<Periods> for Moments {
+    fn from(periods: Periods) -> Moments {
+        Moments::Listed(Rc::new(periods))
+    }
+}
+
+impl Moments {
+    pub(super) fn all() -> Moments {
+        Periods::until(NEVER).into()
     }
 
-    /// Returns the first moment after the last period that has begun at `moment`.
+    pub(super) fn complement(&self) -> Moments {
+        Moments::Complement(Rc::new(self.clone()))
+    }
+
+    /// Returns the last moment of the set that is not after `moment`.
+    pub(super) fn last_until(&self, moment: usize) -> Option<usize> {
+        self.nearest(true, moment, Direction::Back)
+    }
+
+    /// Returns the first moment after the last period that has begun at `moment`, if that period ends.
     pub(super) fn last_end(&self, moment: usize) -> Option<usize> {
-        Some(self.last_begun(moment)?.end)
+        self.nearest(false, self.last_until(moment)?, Direction::Forward)
     }
 
     /// Returns the start of the period that contains all of `interval`.
     pub(super) fn covers_since(&self, interval: Interval) -> Option<usize> {
-        let range = self.last_begun(interval.sent)?;
-        (interval.returned < range.end).then_some(range.start)
+        self.unchanged_since(true, interval)
     }
 
     /// Returns the start of the gap that contains all of `interval`.
     pub(super) fn excludes_since(&self, interval: Interval) -> Option<usize> {
-        let start = self.last_begun(interval.returned).map_or(0, |it| it.end);
-        (start <= interval.sent).then_some(start)
+        self.unchanged_since(false, interval)
     }
 
-    fn last_begun(&self, moment: usize) -> Option<&Range<usize>> {
-        self.0[..self.0.partition_point(|range| range.start <= moment)].last()
+    fn unchanged_since(&self, is_member: bool, interval: Interval) -> Option<usize> {
+        let other = self.nearest(!is_member, interval.returned, Direction::Back);
+        Some(other.map_or(0, |it| it + 1)).filter(|start| *start <= interval.sent)
+    }
+
+    /// Returns the moment nearest to `from` that is in the set, or that is not.
+    fn nearest(&self, is_member: bool, mut from: usize, direction: Direction) -> Option<usize> {
+        match self {
+            Moments::Listed(periods) => periods.nearest(is_member, from, direction),
+            Moments::Complement(inner) => inner.nearest(!is_member, from, direction),
+            Moments::Intersection(parts) if is_member => loop {
+                let mut parts = parts.iter();
+                let next = parts.try_fold(from, |at, it| it.nearest(true, at, direction))?;
+                if std::mem::replace(&mut from, next) == next {
+                    return Some(next);
+                }
+            },
+            Moments::Intersection(parts) => parts
+                .iter()
+                .filter_map(|it| it.nearest(false, from, direction))
+                .min_by_key(|it| it.abs_diff(from)),
+        }
     }
 }

@@ -1,13 +1,13 @@
 //! Checks a recording, and collects its violations, counts, warnings and delays.
 
-use super::coverage::{self, CallCounts};
+use super::coverage::{self, CallCounts, Doubt};
 use super::delays::{Delays, seconds};
 use super::evidence::{gap_warning, require_ended_access};
 use super::measure::measure;
 use super::model::{Auth, Level};
 use super::race::{Race, RaceKind};
 use super::recording::Recording;
-use super::rounding::{StrictOutcome, check_strictly};
+use super::strict::{StrictOutcome, UnknownChanges, check_strictly, is_unknown_change};
 use super::violations;
 use gatehouse_judge::linearizability::{
     CallSpan, NO_RESPONSES, OVER_BUDGET, describe_call, undecided, violation_of_calls,
@@ -30,7 +30,7 @@ pub struct AuthReport {
     pub violations: Vec<AuthViolation>,
     /// Numbers of calls by outcome.
     pub counts: CallCounts,
-    /// Signs that the history does not test what its author intended.
+    /// Parts of the history that were left out or tested nothing, and flaws that the verdict does not name.
     pub warnings: Vec<String>,
     /// Description of how the times were read, such as `milliseconds`.
     pub times: Option<String>,
@@ -68,9 +68,7 @@ pub struct AuthViolation {
 pub(crate) struct InputNotes {
     pub(crate) warnings: Vec<String>,
     pub(crate) times: Option<String>,
-    /// Number of ignored decisions whose error looks like a denial.
-    pub(crate) ignored_denials: usize,
-    pub(crate) has_recorder_given_up: bool,
+    pub(crate) doubts: Vec<Doubt>,
 }
 
 pub(crate) struct AuthCheck {
@@ -99,7 +97,8 @@ impl AuthCheck {
     pub(crate) fn report(&self) -> AuthReport {
         let history = &self.recording.history;
         let mut warnings = self.notes.warnings.clone();
-        warnings.extend(coverage::warnings(&self.model, history));
+        warnings.extend(coverage::unknown_changes_warning(&self.model, history));
+        let doubts = coverage::doubts(&self.model, history);
         let races = violations::find(&self.recording, &self.model);
         let found = races.iter().flat_map(|races| races.by_kind.values());
         let delays = measure(&self.recording);
@@ -115,8 +114,10 @@ impl AuthCheck {
                 worst.verdict.clone()
             }
             (None, Some(true)) => too_many_orders(),
-            (None, Some(false)) => self.verdict_without_violation(&mut warnings),
+            (None, Some(false)) => self.verdict_without_violation(&doubts, &mut warnings),
         };
+        let causes = self.notes.doubts.iter().chain(&doubts).map(|it| &it.cause);
+        warnings.extend(causes.filter(|it| **it != verdict.sentence).cloned());
         if let (VerdictKind::Ok, Some(delays), Some(bound)) = (&verdict.kind, &delays, self.bound())
         {
             warnings.extend(gap_warning(delays, bound));
@@ -132,46 +133,60 @@ impl AuthCheck {
         }
     }
 
-    fn verdict_without_violation(&self, warnings: &mut Vec<String>) -> Verdict {
-        let verdict =
-            coverage::require_evidence(&self.recording.history, self.notes.ignored_denials);
-        if verdict.kind != VerdictKind::Ok {
-            return verdict;
-        }
-        let gave_up = || {
-            let sentence = "the recorder gave up before the end of its test";
-            let advice = "the field `gave-up` in the history has the reason";
-            undecided(NO_RESPONSES, sentence.to_owned(), vec![advice.to_owned()])
-        };
-        self.require_fine_times()
-            .or_else(|| {
-                self.bound()
-                    .and_then(|_| require_ended_access(&self.recording, warnings))
-            })
-            .or_else(|| self.notes.has_recorder_given_up.then(gave_up))
-            .unwrap_or(verdict)
+    /// The only source of the verdict `ok`. It requires evidence, and the absence of every doubt.
+    fn verdict_without_violation(&self, doubts: &[Doubt], warnings: &mut Vec<String>) -> Verdict {
+        let lack = coverage::require_evidence(&self.recording.history);
+        let first = lack.as_ref().or(self.notes.doubts.first());
+        first
+            .map(Doubt::verdict)
+            .or_else(|| self.require_strict_order())
+            .or_else(|| doubts.first().map(Doubt::verdict))
+            .or_else(|| require_ended_access(&self.recording, self.bound(), warnings))
+            .unwrap_or_else(Verdict::ok)
     }
 
-    /// Returns `undecided` if some true times may make a violation.
-    fn require_fine_times(&self) -> Option<Verdict> {
-        let strict = self.strict.as_ref()?;
-        let ids = match check_strictly(strict, self.model.level) {
+    /// Returns `undecided` if some true times may make a violation, or only a late effect of a change avoids one.
+    fn require_strict_order(&self) -> Option<Verdict> {
+        let (history, level) = (&self.recording.history, self.model.level);
+        let has_unknown_changes = history.calls.iter().any(is_unknown_change);
+        let strict = self
+            .strict
+            .as_ref()
+            .or(has_unknown_changes.then_some(&self.recording))?;
+        let ids = match check_strictly(strict, level, UnknownChanges::InOrder) {
             StrictOutcome::Valid => return None,
             StrictOutcome::OverBudget => return Some(too_many_orders()),
             StrictOutcome::Doubtful(ids) => ids,
         };
+        let describe = |id: &usize| {
+            format!(
+                "  {}",
+                describe_call(&self.model, &strict.history, &strict.history.calls[*id])
+            )
+        };
+        let mut explanation = Vec::from_iter(ids.iter().take(LISTED_MAX).map(describe));
+        if self.strict.is_none()
+            || has_unknown_changes
+                && matches!(
+                    check_strictly(strict, level, UnknownChanges::AtAnyTime),
+                    StrictOutcome::Valid
+                )
+        {
+            let sentence = "a change that timed out may hide a violation";
+            explanation.insert(0, "these calls are correct only if it took effect after a change that was sent later:".to_owned());
+            explanation.push(
+                "record its true outcome, or run the test again with a longer timeout for changes"
+                    .to_owned(),
+            );
+            return Some(undecided(NO_RESPONSES, sentence.to_owned(), explanation));
+        }
         let step = strict.reading.errors()[0].as_secs_f64();
         let sentence = format!(
             "the times are too coarse: at a resolution of {step} s, they may hide a violation"
         );
-        let describe =
-            |id: &usize| describe_call(&self.model, &strict.history, &strict.history.calls[*id]);
-        let mut explanation =
-            vec!["the verdict depends on the true times of these calls:".to_owned()];
-        explanation.extend(
-            ids.iter()
-                .take(LISTED_MAX)
-                .map(|id| format!("  {}", describe(id))),
+        explanation.insert(
+            0,
+            "the verdict depends on the true times of these calls:".to_owned(),
         );
         explanation.push(format!(
             "record more digits, or accept such races with --clock-tolerance {step}s"

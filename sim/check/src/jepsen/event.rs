@@ -3,6 +3,7 @@
 use super::edn::{EdnValue, EdnValueWithOffset};
 use super::parse_error::JepsenParseError;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// One event of a Jepsen history. It records that a Jepsen process (a client) invoked a call, or that the call
 /// completed.
@@ -88,9 +89,11 @@ impl<'t> JepsenEvent<'t> {
         self.value.as_ref().ok_or_else(missing)
     }
 
-    /// Parses an event from an EDN map. Returns `None` for an event of Jepsen's nemesis (fault injector).
+    /// Parses an event from an EDN map. Returns `None` for an event of Jepsen's nemesis (fault injector). Adds the
+    /// unknown keys of a request or a success to `ignored`.
     pub(super) fn of(
         form: EdnValueWithOffset<'t>,
+        ignored: &mut BTreeSet<String>,
     ) -> Result<Option<JepsenEvent<'t>>, JepsenParseError> {
         let at = form.at;
         let EdnValue::Map(pairs) = form.kind else {
@@ -104,11 +107,14 @@ impl<'t> JepsenEvent<'t> {
             "process", "type", "f", "key", "value", "index", "time", "error", "node", "allowed",
         ];
         let mut fields = [const { None }; NAMES.len()];
+        let mut unknown = Vec::new();
         for (key, value) in pairs {
             let key_at = key.at;
             let key = name(key, "a key of an event")?;
             let field = NAMES.iter().position(|name| *name == key);
-            if field.is_some_and(|field| fields[field].replace(value).is_some()) {
+            if field.is_none() && !value.is_nil() {
+                unknown.push(key);
+            } else if field.is_some_and(|field| fields[field].replace(value).is_some()) {
                 return Err(JepsenParseError::new(
                     key_at,
                     format!("duplicate key `:{key}`"),
@@ -133,6 +139,9 @@ impl<'t> JepsenEvent<'t> {
             return Ok(None);
         }
         let stage = JepsenEventType::of(stage.ok_or_else(|| missing("type"))?)?;
+        if matches!(stage, JepsenEventType::Invoke | JepsenEventType::Ok) {
+            ignored.extend(unknown.iter().map(|it| field_name(it)));
+        }
         let f = f.ok_or_else(|| missing("f"))?;
         let index = index.and_then(|index| index.canonical().parse().ok());
         Ok(Some(JepsenEvent {
@@ -152,6 +161,19 @@ impl<'t> JepsenEvent<'t> {
             error_code: error.as_ref().and_then(error_code),
         }))
     }
+}
+
+/// Returns the form in which the name of an unknown field is compared and printed.
+pub(super) fn field_name(name: &str) -> String {
+    abbreviate(&name.replace('_', "-"))
+}
+
+/// Whether `time` is the largest value of an integer type, which users of porcupine give a call that never returned.
+pub(super) fn is_never(time: &str) -> bool {
+    // These are 2^31, 2^32, 2^53, 2^63 and 2^64, less 1. The last two stay equal if a program rounds them to an `f64`.
+    let largest = [31, 32, 53, 63, 64].map(|bits| 2_f64.powi(bits) - 1.0);
+    let time = time.trim_end_matches('N').parse::<f64>();
+    time.is_ok_and(|time| largest.contains(&time) || time >= f64::MAX)
 }
 
 pub(super) fn optional_name(form: EdnValueWithOffset<'_>) -> Option<Cow<'_, str>> {
@@ -192,9 +214,6 @@ pub(super) fn error_code<'t>(error: &EdnValueWithOffset<'t>) -> Option<&'t str> 
 /// The error with which `auth_recorder.py` has a denial ignored.
 const OUTDATED_TOKEN: &str = "outdated-token";
 
-/// The words that look like a denial, but may also report an expired token.
-pub(super) const UNAUTHENTICATED: [&str; 3] = ["unauthorized", "unauthenticated", "401"];
-
 /// Returns the word that makes the error `text` look like a denial. A timeout never does.
 pub(super) fn as_likely_denial(text: &str) -> Option<&'static str> {
     let text = text.to_lowercase();
@@ -203,9 +222,15 @@ pub(super) fn as_likely_denial(text: &str) -> Option<&'static str> {
         Ok(_) => words.clone().any(|it| it.trim_matches([':', '.']) == *word),
         Err(_) => text.contains(*word),
     };
-    let mut signs = ["forbidden", "denied", "403"]
-        .into_iter()
-        .chain(UNAUTHENTICATED);
+    let mut signs = [
+        "forbidden",
+        "denied",
+        "403",
+        "unauthorized",
+        "unauthenticated",
+        "401",
+    ]
+    .into_iter();
     signs
         .find(has)
         .filter(|_| !["timeout", "timed out", "deadline"].iter().any(has))

@@ -55,7 +55,7 @@ impl HistoryFormat {
     }
 
     /// Parses `text`, which must be in this format, and returns the Jepsen events that it contains. Adds the names of
-    /// the unknown fields of rows to `ignored`.
+    /// unknown fields to `ignored`.
     pub(super) fn events<'t>(
         self,
         text: &'t str,
@@ -91,7 +91,7 @@ fn map_events<'t>(
                 if *has_rows.get_or_insert_with(|| rows::is_row(&form)) {
                     events.extend(rows::events(form, ignored)?);
                 } else {
-                    events.extend(JepsenEvent::of(form)?);
+                    events.extend(JepsenEvent::of(form, ignored)?);
                 }
                 continue;
             }

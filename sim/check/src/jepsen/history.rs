@@ -169,7 +169,13 @@ impl JepsenHistory {
                 }
                 DataModel::Auth.check_supports(&source.events)?;
                 (format, len, last_file) = (source.format, len + source.count_calls(), file);
-                reader.add(&source, Some(file), options.time_unit, true)
+                reader.add(
+                    &source,
+                    Some(file),
+                    options.time_unit,
+                    true,
+                    &options.ignored_fields,
+                )
             });
             read.map_err(|error| error.in_file(file, &text))?;
         }
@@ -294,7 +300,8 @@ fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenPars
         }
         DataModel::Auth => {
             let mut reader = AuthReader::default();
-            reader.add(&source, None, options.time_unit, options.needs_times())?;
+            let (unit, ignored) = (options.time_unit, &options.ignored_fields);
+            reader.add(&source, None, unit, options.needs_times(), ignored)?;
             finish_auth(reader, options)?
         }
     };

@@ -24,6 +24,8 @@ pub struct CheckOptions {
     pub time_unit: Option<TimeUnit>,
     /// Largest difference between the clocks that recorded the times.
     pub clock_tolerance: Option<Duration>,
+    /// Unknown fields of the model `auth` that have no bearing on access. Any other makes the history undecided.
+    pub ignored_fields: Vec<String>,
 }
 
 impl CheckOptions {
@@ -48,6 +50,9 @@ impl CheckOptions {
     pub(super) fn auth_feature(&self) -> Option<&'static str> {
         if self.staleness.or(self.max_staleness).is_some() {
             return Some("allows stale decisions");
+        }
+        if !self.ignored_fields.is_empty() {
+            return Some("needs a list of ignored fields");
         }
         (self.time_unit.is_some() || self.clock_tolerance.is_some()).then_some("reads times")
     }

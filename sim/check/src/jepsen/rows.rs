@@ -2,8 +2,8 @@
 
 use super::edn::{EdnValue, EdnValueWithOffset};
 use super::event::{
-    JepsenEvent, JepsenEventType, abbreviate, as_denial, as_likely_denial, boolean, error_code,
-    name, optional_name,
+    JepsenEvent, JepsenEventType, as_denial, as_likely_denial, boolean, error_code, field_name,
+    is_never, name, optional_name,
 };
 use super::parse_error::JepsenParseError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,7 +73,8 @@ pub(super) fn is_row(form: &EdnValueWithOffset<'_>) -> bool {
         })
 }
 
-/// Returns the events of a row, and adds the names of its unknown fields to `ignored`.
+/// Returns the events of a row, and adds the names of its unknown fields to `ignored`. Those that only repeat the
+/// outcome are left out.
 pub(super) fn events<'t>(
     row: EdnValueWithOffset<'t>,
     ignored: &mut BTreeSet<String>,
@@ -84,6 +85,7 @@ pub(super) fn events<'t>(
     let [f, process, node, start, end, stage, allowed, error] = FIELDS.map(|it| fields.remove(it));
     let [f, process, node, start, end] =
         [f, process, node, start, end].map(|it| it.and_then(optional_name));
+    let end = end.filter(|it| !is_never(it));
     let missing = |name| JepsenParseError::new(at, format!("the call has no `{name}`"));
     let (f, start) = (
         f.ok_or_else(|| missing("f"))?,
@@ -101,7 +103,10 @@ pub(super) fn events<'t>(
         // Any other error may be a timeout.
         None if error.is_some() || has_end_field && end.is_none() => JepsenEventType::Info,
         None if allowed == Some(None) && DECISIONS.contains(&&*f) => JepsenEventType::Info,
-        None => match unread_outcome.filter(|_| allowed.flatten().is_none()) {
+        None => match unread_outcome
+            .as_ref()
+            .filter(|_| allowed.flatten().is_none())
+        {
             Some(name) => {
                 let what = format!(
                     "the field `{name}` is not read; give the call's outcome as `allowed` or `error`"
@@ -112,7 +117,11 @@ pub(super) fn events<'t>(
         },
     };
     if stage == JepsenEventType::Invoke || stage != JepsenEventType::Info && end.is_none() {
-        return Err(missing("end"));
+        let what = "the call has no `end`; if it never returned, give it the type `info`, or no type and no error";
+        return Err(JepsenParseError::new(at, what));
+    }
+    if stage == JepsenEventType::Ok && allowed != Some(Some(false)) {
+        ignored.extend(unread_outcome);
     }
     let form = |kind| EdnValueWithOffset { at, kind };
     let result = fields
@@ -157,12 +166,12 @@ fn fields<'t>(
     for (key, value) in pairs {
         let (at, key) = (key.at, name(key, "the name of a field")?.replace('_', "-"));
         match FIELDS.iter().chain(&ARGUMENTS).find(|name| **name == key) {
-            None => {
-                ignored.insert(abbreviate(&key));
-                if may_report_failure(&key.to_lowercase(), &value) {
-                    unread_outcome = Some(abbreviate(&key));
+            None if is_outcome(&key.to_lowercase()) => {
+                if !is_one_of(&value, &NO_ERROR) && !is_one_of(&value, &["200", "201", "204"]) {
+                    unread_outcome = Some(field_name(&key));
                 }
             }
+            None => ignored.extend((!value.is_nil()).then(|| field_name(&key))),
             Some(name) if fields.contains_key(name) => {
                 return Err(JepsenParseError::new(
                     at,
@@ -197,11 +206,8 @@ fn is_no_error(error: &EdnValueWithOffset<'_>, is_allowed: bool) -> bool {
     }
 }
 
-fn may_report_failure(name: &str, value: &EdnValueWithOffset<'_>) -> bool {
-    let is_outcome = name == "ok"
-        || name.starts_with("err")
-        || OUTCOME_NAMES.split(' ').any(|it| name.ends_with(it));
-    is_outcome && !is_one_of(value, &NO_ERROR) && !is_one_of(value, &["200", "201", "204"])
+fn is_outcome(name: &str) -> bool {
+    name == "ok" || name.starts_with("err") || OUTCOME_NAMES.split(' ').any(|it| name.ends_with(it))
 }
 
 fn is_one_of(value: &EdnValueWithOffset<'_>, words: &[&str]) -> bool {

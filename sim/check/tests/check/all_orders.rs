@@ -2,7 +2,7 @@
 
 use crate::store::Store;
 use crate::workload::{CONCEPTS, Call, Shape, TTL, expiry, generate, to_edn};
-use crate::{Level, report, thorough};
+use crate::{Level, lacks_evidence, report, thorough};
 use fastrand::Rng;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -230,7 +230,7 @@ fn every_level_and_concept_agrees_with_a_search_over_all_orders() {
 
 /// The histories stay in `target/tmp`, for measurements.
 #[test]
-fn long_valid_histories_pass_at_every_level() {
+fn long_valid_histories_have_an_order_at_every_level() {
     for (names, change_percent, concepts) in [
         (1, 10, &[][..]),
         (5, 10, &[]),
@@ -247,7 +247,7 @@ fn long_valid_histories_pass_at_every_level() {
             unknown_percent: 1,
             concepts,
         };
-        assert_passes(
+        assert_has_order(
             &format!("{names}-{change_percent}"),
             &to_edn(&generate(shape, &mut Rng::with_seed(1))),
         );
@@ -275,18 +275,18 @@ fn fifty_clients_on_one_permission_are_decided() {
             let is_allowed = f != "ask" || is_granted;
             format!("{{:f {f} :user a :action read :resource k :start {start} :end {end} :allowed {is_allowed}}}\n")
         }));
-        assert_passes(&format!("contended-{seed}"), &text);
+        assert_has_order(&format!("contended-{seed}"), &text);
     }
 }
 
-fn assert_passes(name: &str, text: &str) {
+fn assert_has_order(name: &str, text: &str) {
     let file = format!("{}/auth-{name}.edn", env!("CARGO_TARGET_TMPDIR"));
     std::fs::write(&file, text).unwrap();
     for level in levels(500) {
         let verdict = report(text, level).verdict;
-        // If changes always overlap, no call shows that one of them ended access.
-        let is_untested = name.starts_with("contended")
-            && verdict.sentence.starts_with("the bound was not tested");
+        // Random changes may overlap, remove nothing, or time out and take effect after later ones.
+        let is_untested =
+            lacks_evidence(&verdict) || verdict.sentence.starts_with("a change that timed out");
         assert!(
             verdict.kind == VerdictKind::Ok || is_untested,
             "{file}, {level:?}: {verdict}"

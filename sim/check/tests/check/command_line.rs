@@ -40,10 +40,24 @@ fn stale_decision_passes_only_within_the_bound_and_is_drawn() {
     for (arguments, code, expected) in [
         ("check h", 1, "detected as auth, 4 calls: violation P2"),
         ("check --allow-stale h", 0, "4 calls: ok"),
-        ("check --allow-stale=5ms h", 0, "4 calls: ok"),
+        ("check --allow-stale=5ms --time-unit ns h", 0, "4 calls: ok"),
         ("check --allow-stale=4ms h", 1, "violation P2"),
         ("check --allow-stale=soon h", 2, "invalid value 'soon'"),
-        ("check --max-staleness=5ms h", 0, "4 calls: ok"),
+        (
+            "check --max-staleness=5ms --time-unit ns h",
+            0,
+            "4 calls: ok",
+        ),
+        (
+            "check --max-staleness=5ms h",
+            5,
+            "unit of the times is uncertain",
+        ),
+        (
+            "check --max-staleness=9s --time-unit ns h",
+            0,
+            "4 calls: ok",
+        ),
         (
             "check --max-staleness 4ms h",
             1,

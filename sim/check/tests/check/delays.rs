@@ -130,7 +130,8 @@ fn recordings_of_real_systems_get_their_known_results() {
     for (arguments, code, expected) in [
         ("k8s-calm", 0, "revocations: 2 tested, 0 late"),
         ("--allow-stale k8s-calm", 0, ": ok"),
-        ("--max-staleness=0s k8s-calm", 0, ": ok"),
+        ("--max-staleness=0s k8s-calm", 5, "ended within 0.25 s"),
+        ("--max-staleness=1s k8s-calm", 0, ": ok"),
         ("zk-race_sync", 0, "revocations: 128 tested, 0 late"),
         ("--allow-stale zk-race_sync", 0, ": ok"),
         ("--max-staleness=0s zk-race_sync", 0, ": ok"),

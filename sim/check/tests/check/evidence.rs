@@ -1,16 +1,20 @@
-//! Tests that a bound passes only if calls show that access ended, and that its violation names the delay.
+//! Tests that a history passes only if calls show that access ended, and that the violation of a bound names the delay.
 
 use crate::logs::check;
-use crate::{Level, report};
+use crate::{Level, report, thorough};
+use fastrand::Rng;
+use gatehouse_judge::verdict::VerdictKind;
+use std::time::Duration;
 
-const SETUP: &str = "ask user a allowed false node east; grant user a; ask user a node east";
-const ALLOWED: &str = "ask user a node east";
-const DENIED: &str = "ask user a node east allowed false";
+pub(crate) const SETUP: &str =
+    "ask user a allowed false node east; grant user a; ask user a node east";
+pub(crate) const ALLOWED: &str = "ask user a node east";
+pub(crate) const DENIED: &str = "ask user a node east allowed false";
 const OK: &str = ": ok";
 const ON_EAST: &str = "access ended on east";
 
 /// Returns a history in which a call begins every second. Each call has its function, and pairs of a name and a value.
-fn history(calls: &str) -> String {
+pub(crate) fn history(calls: &str) -> String {
     String::from_iter((1..).zip(calls.split("; ")).map(|(second, call)| {
         let target = match call.split(' ').next() {
             Some("ask" | "grant" | "revoke") => " action read resource k",
@@ -44,7 +48,7 @@ fn bound_needs_a_denial_at_each_node_that_allowed_the_access() {
         (ALLOWED.to_owned(), "no allowed access was taken away"),
         (
             format!("revoke user a error timeout; {DENIED}"),
-            "no allowed access",
+            "always failed or timed out",
         ),
         (
             "revoke user a".to_owned(),
@@ -158,6 +162,95 @@ fn bound_on_logins_needs_the_denial_of_a_replaced_password() {
 }
 
 #[test]
+fn denial_must_follow_within_twice_the_bound() {
+    let pause = "grant user b; ".repeat(6);
+    let tested = format!("revoke user a; {DENIED}; grant user a; revoke user a");
+    assert_results(&[
+        (
+            format!("revoke user a; {pause}{DENIED}"),
+            "on east within 6 s",
+        ),
+        (format!("{tested}; {pause}{DENIED}"), OK),
+        (format!("{tested}; {ALLOWED}; {pause}{DENIED}"), ON_EAST),
+        (format!("{tested}; {ALLOWED}; {pause}grant user c"), ON_EAST),
+        (
+            format!("{tested}; {ALLOWED}; grant user a; {pause}{ALLOWED}"),
+            OK,
+        ),
+    ]);
+}
+
+/// Builds passing histories in which each node and each kind of loss has one witness, and removes one part at a time.
+#[test]
+fn history_does_not_pass_without_a_part_that_was_its_only_evidence() {
+    let revocations = [
+        ["grant user a", "revoke user a"],
+        ["give-role user a role r", "take-role user a role r"],
+        ["give-role user a role r", "delete-role role r"],
+        ["grant user a", "grant user a deny true"],
+        ["grant user a", "delete-user user a"],
+    ];
+    let invalidations = [
+        ["login user c token t", "logout token t"],
+        ["login user c token t", "set-password user c password p"],
+    ];
+    for seed in 0..thorough(100, 5_000) {
+        let rng = &mut Rng::with_seed(seed);
+        let mut rounds = vec![(rng.choice(revocations).unwrap(), "user a")];
+        rounds.extend(
+            rng.bool()
+                .then(|| (rng.choice(invalidations).unwrap(), "token t")),
+        );
+        rng.shuffle(&mut rounds);
+        let mut calls = Vec::from(
+            [
+                "grant role r",
+                "grant user c",
+                "ask user c",
+                "ask user x allowed false",
+            ]
+            .map(String::from),
+        );
+        let mut parts = Vec::new();
+        for ([give, take], caller) in rounds {
+            let asks =
+                Vec::from_iter((0..rng.u8(1..4)).map(|node| format!("ask {caller} node n{node}")));
+            calls.push(give.to_owned());
+            calls.extend(asks.clone());
+            parts.extend(calls.len()..=calls.len() + asks.len());
+            calls.push(take.to_owned());
+            calls.extend(asks.iter().map(|it| format!("{it} allowed false")));
+        }
+        let bound = Duration::from_secs(2);
+        let level = rng
+            .choice([
+                Level::Linearizable,
+                Level::Stale(Duration::MAX),
+                Level::Stale(bound),
+                Level::Cached(bound),
+            ])
+            .unwrap();
+        let passes = |calls: &[String]| {
+            let text = history(&calls.join("; ")).replace(".00", "00000000");
+            report(&text, level).verdict.kind == VerdictKind::Ok
+        };
+        assert!(passes(&calls), "seed {seed}: {calls:?}");
+        for part in parts {
+            let call = calls[part].trim_end_matches(" allowed false");
+            let mut substitutes = vec![format!("{call} type fail error refused")];
+            if call.starts_with("ask") {
+                substitutes.extend([format!("{call} error timeout"), "grant user b".to_owned()]);
+            }
+            for substitute in substitutes {
+                let mut changed = calls.clone();
+                changed[part] = substitute;
+                assert!(!passes(&changed), "seed {seed}, {level:?}: {changed:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn violation_names_the_bound_and_the_whole_delay() {
     let text = history(&format!(
         "{SETUP}; revoke user a{}",
@@ -186,18 +279,22 @@ fn violation_names_the_bound_and_the_whole_delay() {
 #[test]
 fn passed_bound_warns_of_revocations_that_no_denial_followed_soon() {
     let again = format!("{DENIED}; grant user a; {ALLOWED}; revoke user a");
-    let gap =
-        "without a denial within 4 s, which may have exceeded the bound: 1; the first on east";
+    let gap = "did not test the bound, because no denial followed within 4 s: 1; the first on east";
     for (calls, expected) in [
         (DENIED.to_owned(), "in steps of 1ms\nrevocations"),
-        (format!("{}{DENIED}", "grant user b; ".repeat(4)), gap),
+        (
+            format!("{again}; {}{DENIED}", "grant user b; ".repeat(4)),
+            gap,
+        ),
         (format!("{again}; {ALLOWED}"), gap),
         (
             format!("{again}; {ALLOWED} error timeout"),
             "timed out: 1; the first on east is a client: revoke read on k from a (line 8)",
         ),
         (
-            format!("{DENIED}; ask user a node west error timeout"),
+            format!(
+                "ask user b node west allowed false; {DENIED}; ask user a node west error timeout"
+            ),
             "timed out: 1; the first on west",
         ),
     ] {
@@ -215,7 +312,7 @@ fn passed_bound_warns_of_revocations_that_no_denial_followed_soon() {
 fn grant_that_timed_out_may_take_effect_once_and_has_no_delay() {
     let calls = format!("grant user a error timeout; {SETUP}; revoke user a; {DENIED}; {DENIED}");
     for (last, code, expected) in [
-        (ALLOWED.to_owned(), 5, "no allowed access was taken away"),
+        (ALLOWED.to_owned(), 5, "a change that timed out may hide"),
         (DENIED.to_owned(), 5, "no allowed access was taken away"),
         (format!("{ALLOWED}; {DENIED}"), 1, "(line 9)\n    bound:"),
     ] {

@@ -133,7 +133,7 @@ grant,a,?,read,k,?,1.0,1.5,?,?,?
 read,a,?,?,k,?,2.0,2.5,true,?,?
 revoke,a,?,read,k,?,3.0,3.5,?,?,?
 read,a,?,?,k,?,4.0,4.5,?,?,?
-read,a,?,?,k,?,5.0,?,true,?,?
+read,a,?,?,k,?,5.0,?,false,?,?
 read,a,?,?,k,?,7.0,7.5,false,?,?";
     let expected = "1 allowed, 1 denied, 2 unknown";
     for word in [
@@ -201,8 +201,8 @@ fn merged_files_are_checked_within_the_tolerance_of_their_clocks() {
         ),
         (
             "check --merge --clock-tolerance 2s a b",
-            0,
-            "clocks within 2s, 5 calls: ok",
+            5,
+            "clocks within 2s, 5 calls: undecided history: a change was not tested",
         ),
         ("check --merge --model kv a b", 2, "only the model auth"),
         ("report --merge a b", 0, "page: a.html"),
@@ -272,7 +272,7 @@ fn flaws_of_a_log_are_named() {
             1,
             "revocations that matched no grant: 1",
         ),
-        (",node", ",host", 1, "ignored fields: host"),
+        (",node", ",host", 1, "unknown fields: host"),
         (
             "5.0,5.5",
             "5.0,4.5",
@@ -317,7 +317,7 @@ fn outcome_of_a_row_is_not_guessed() {
         (":f ask :result s3cret", 2, "`result` is not read"),
         (":f ask :Alowed false", 2, "`Alowed` is not read"),
         (":f revoke :http_code 504", 2, "`http-code` is not read"),
-        (":f ask :status 200 :ms 403", 0, "2 allowed"),
+        (":f ask :status 200 :latency-ms 403", 0, "2 allowed"),
         (":f ask :status 403 :allowed false", 1, "P3"),
         (":f ask :error Unauthorized", 5, "look like denials"),
         (":f ask :error status=403", 5, "look like denials"),
@@ -413,14 +413,14 @@ fn empty_error_does_not_hide_an_allowed_read() {
         (
             true,
             r#"{"String": "s3cret", "Valid": true}"#,
-            0,
+            5,
             "1 unknown",
         ),
         (
             true,
             r#""s3cret""#,
-            0,
-            "hide a violation: 1 (first on line 5)",
+            5,
+            "despite `allowed: true`: 1 (first on line 5)",
         ),
         (false, "{}", 0, "1 denied, 1 unknown"),
     ] {

@@ -5,7 +5,9 @@
 mod all_orders;
 mod command_line;
 mod delays;
+mod doubts;
 mod evidence;
+mod growth;
 mod logs;
 mod rounding;
 mod store;
@@ -48,6 +50,16 @@ fn sequential(calls: &[&str]) -> String {
         Some((request, _)) => format!("0 :invoke :{request}}}\n0 :fail :{call}\n"),
         None => format!("0 :invoke :{call}\n0 :ok :{call}\n"),
     }))
+}
+
+/// Whether `verdict` is `undecided` only because the calls, which are correct, did not test a change.
+fn lacks_evidence(verdict: &Verdict) -> bool {
+    let causes = [
+        "was not tested",
+        "revocations that matched no grant",
+        "always failed or timed out",
+    ];
+    causes.iter().any(|it| verdict.sentence.contains(it))
 }
 
 fn thorough<T>(few: T, many: T) -> T {

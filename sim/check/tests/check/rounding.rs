@@ -3,7 +3,7 @@
 use crate::all_orders::corrupt;
 use crate::logs::check;
 use crate::workload::{CONCEPTS, Call, Shape, TTL, generate, request, to_edn};
-use crate::{Level, report, thorough};
+use crate::{Level, lacks_evidence, report, thorough};
 use fastrand::Rng;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::BTreeMap;
@@ -95,9 +95,8 @@ fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
             ][rng.usize(..3)];
             let [before, after] = [&exact, &rounded].map(|text| {
                 let verdict = report(text, level).verdict;
-                // Evidence for the bound is the last thing to be checked, and few of these histories have it.
-                let lacks_evidence = verdict.sentence.starts_with("the bound was not tested");
-                if lacks_evidence {
+                // Evidence is the last thing to be checked, and few of these histories have it.
+                if lacks_evidence(&verdict) {
                     VerdictKind::Ok
                 } else {
                     verdict.kind
@@ -125,7 +124,13 @@ fn bound_is_decided_only_beyond_the_resolution() {
     // The arguments are the times of a revocation and of the last allowed read.
     for (revoked, allowed, flags, code, expected) in [
         ("20", "20", "", 5, "at a resolution of 1 s"),
-        ("20", "20", " --clock-tolerance 1s", 0, "in steps of 1s"),
+        (
+            "20",
+            "20",
+            " --clock-tolerance 1s",
+            5,
+            "a change was not tested",
+        ),
         ("20", "20", " --max-staleness=1s", 0, ": ok"),
         ("20", "21", "", 1, "P2"),
         ("20", "21", " --max-staleness=500ms", 5, "revoke read on k"),
@@ -151,13 +156,44 @@ fn bound_is_decided_only_beyond_the_resolution() {
         ("20", "20.701", " --max-staleness=500ms", 5, "of 1 s"),
         ("20", "21.501", " --max-staleness=500ms", 1, "P2"),
     ] {
-        let denied = if revoked == "20" { "30" } else { "30.001" };
+        let denied = match (revoked, allowed) {
+            ("20", "20") => "21",
+            ("20", _) => "23",
+            _ => "20.901",
+        };
         let text = format!(
             "f,user,action,resource,start,end,allowed\ngrant,a,read,k,10,10,\nrevoke,a,read,k,{revoked},{revoked},
             read,a,,k,{allowed},{allowed},true\nread,a,,k,{denied},{denied},false"
         );
         let arguments = format!("check --time-unit s{flags} h");
         check(&[("h", text.as_bytes())], &arguments, code, expected);
+    }
+}
+
+#[test]
+fn whole_seconds_with_exact_durations_are_rounded_times() {
+    let admin = "f,user,action,resource,start,end\ngrant,a,read,k,1.104,1.107\nrevoke,a,read,k,20.101,20.103";
+    let notations: [fn(u32) -> String; 2] = [
+        |at| format!("{at},{at}.001871"),
+        |at| format!("{}.998129,{at}", at - 1),
+    ];
+    for times in notations {
+        for (second, code, expected) in [
+            (1, 5, "too coarse"),
+            (11, 0, ": ok"),
+            (20, 5, "too coarse"),
+            (22, 1, "P2"),
+        ] {
+            let rows = [(10, true), (second, true), (24, false)]
+                .map(|(at, it)| format!("read,a,k,{it},{}\n", times(at)));
+            let web = "f,user,resource,allowed,start,end\n".to_owned() + &rows.concat();
+            check(
+                &[("a", admin.as_bytes()), ("w", web.as_bytes())],
+                "check --merge a w",
+                code,
+                expected,
+            );
+        }
     }
 }
 

@@ -177,8 +177,9 @@ fn too_many_chains_of_roles_are_undecided() {
 
 #[test]
 fn timed_out_login_may_have_issued_its_token() {
-    let text =
-        format!("1 :invoke :{LOGIN}\n") + &sequential(&[PASSWORD, DENIED, GRANT, REJECTED, USE]);
+    let text = sequential(&[PASSWORD])
+        + &format!("1 :invoke :{LOGIN}\n")
+        + &sequential(&[DENIED, GRANT, REJECTED, USE]);
     assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
     let text = text + &sequential(&[CHANGE, USE]);
     assert_eq!(verdict(&text, None).property.as_deref(), Some("P6"));
@@ -188,7 +189,11 @@ fn timed_out_login_may_have_issued_its_token() {
 fn timed_out_revocation_may_take_effect_much_later_but_only_once() {
     let mut text = format!("1 :invoke :{REVOKE}\n") + &sequential(&[GRANT, READ].repeat(200));
     text += &sequential(&[DENIED]);
-    assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
+    assert!(
+        verdict(&text, None)
+            .sentence
+            .starts_with("a change that timed out")
+    );
     text += &sequential(&[GRANT, DENIED]);
     assert_eq!(verdict(&text, None).property.as_deref(), Some("P3"));
 }

@@ -2,9 +2,7 @@
 
 use super::super::auth_arguments::Arguments;
 use super::super::calls::{JepsenCallResult, JepsenEventDecoder};
-use super::super::event::{
-    JepsenEvent, JepsenEventType, UNAUTHENTICATED, abbreviate, as_likely_denial,
-};
+use super::super::event::{JepsenEvent, JepsenEventType, abbreviate, as_likely_denial};
 use super::super::parse_error::JepsenParseError;
 use crate::auth::{Auth, AuthCall, AuthOperation, AuthResponse, Caller, Phase};
 use gatehouse_judge::text::Text;
@@ -82,12 +80,7 @@ impl JepsenEventDecoder<Auth> for AuthEventDecoder<'_> {
         let has_token = matches!(operation, AuthOperation::Access(Caller::Token(_), ..));
         let is_allowed = Arguments::of(ended).map_or(Ok(None), |mut it| it.flag("allowed"))?;
         let is_refused = is_allowed.or(ended.is_allowed) == Some(false);
-        // In events, an error such as 401 is the way to have a call with an expired token ignored.
-        let is_row = begun.at == ended.at;
-        let is_likely_denial = ended
-            .error_code
-            .and_then(as_likely_denial)
-            .is_some_and(|word| is_row || is_refused || !UNAUTHENTICATED.contains(&word));
+        let is_likely_denial = ended.error_code.and_then(as_likely_denial).is_some();
         let has_failed = ended.stage == JepsenEventType::Fail;
         let denial = match ended.error_code {
             Some(":invalid-token") if has_token => Some(AuthResponse::InvalidToken),

@@ -1,14 +1,15 @@
 //! Collects the calls of one or more files into a history of the model `auth`.
 
+use super::super::auth_arguments::Arguments;
 use super::super::calls::build_history;
-use super::super::event::{JepsenEvent, JepsenEventType};
+use super::super::event::{JepsenEvent, JepsenEventType, field_name};
 use super::super::parse_error::JepsenParseError;
 use super::super::source::Source;
 use super::decoder::AuthEventDecoder;
 use super::resolution::readings;
 use super::times::{TimeUnit, Times, are_ordered};
 use crate::auth::{
-    Auth, AuthCheck, AuthOperation, AuthResponse, Clock, InputNotes, Level, TimedCall,
+    Auth, AuthCheck, AuthOperation, AuthResponse, Clock, Doubt, InputNotes, Level, TimedCall,
     UNNAMED_CLIENT,
 };
 use gatehouse_judge::linearizability::RecordedCall;
@@ -21,11 +22,15 @@ use std::time::Duration;
 /// Maximum number of errors or fields that a warning lists.
 const LISTED_MAX: usize = 8;
 
-/// The fields in which `auth_recorder.py` names its version, and the reason why it gave up.
-const RECORDER_FIELDS: [&str; 2] = ["recorder", GAVE_UP];
+/// Unknown fields that cannot bear on access. `auth_recorder.py` names its version in the first.
+const HARMLESS_FIELDS: &str =
+    "recorder id request-id trace-id span-id index comment latency latency-ms duration-ms";
+
+/// The field in which `auth_recorder.py` says why it gave up.
 const GAVE_UP: &str = "gave-up";
 
-const DOUBTFUL_UNIT: &str = "the unit of the times is uncertain; set it with --time-unit";
+const UNCERTAIN_UNIT: &str = "the unit of the times is uncertain";
+const SET_UNIT: &str = "set it with --time-unit";
 
 #[derive(Default)]
 pub(in super::super) struct AuthReader {
@@ -52,11 +57,13 @@ impl AuthReader {
         merged: Option<&Path>,
         unit: Option<TimeUnit>,
         needs_times: bool,
+        ignored_fields: &[String],
     ) -> Result<(), JepsenParseError> {
         let decoder = AuthEventDecoder::new(&source.events);
         let history = build_history(source.text, &source.events, &decoder)?;
         let prefix = merged.map_or_else(String::new, |file| format!("{}: ", file.display()));
-        self.warn_of_ignored(source, decoder, &prefix);
+        self.note_errors(source, decoder, &prefix);
+        self.note_unknown_fields(source, ignored_fields, &prefix);
         self.position_unit = history.unit;
         // A history does not number the events of this type.
         let events = Vec::from_iter(
@@ -142,7 +149,12 @@ impl AuthReader {
             let what = "all times are equal, so the calls have no order; record more digits";
             return Err(JepsenParseError::new(0, what));
         }
-        let (recording, strict) = readings(self.calls, clock, self.position_unit, initial_value);
+        let (recording, strict) = readings(
+            std::mem::take(&mut self.calls),
+            clock,
+            self.position_unit,
+            initial_value,
+        );
         let bound = level.bound().filter(|bound| *bound < Duration::MAX);
         let length = recording
             .times
@@ -151,28 +163,34 @@ impl AuthReader {
         let is_too_long = |time| length.is_some_and(|length| time >= length);
         let is_short = bound.is_some_and(is_too_long);
         let unit_error = |subject| {
-            let what = format!("{subject} is longer than the history, and {DOUBTFUL_UNIT}");
+            let what =
+                format!("{subject} is longer than the history, and {UNCERTAIN_UNIT}; {SET_UNIT}");
             Err(JepsenParseError::new(0, what))
         };
         if self.is_unit_doubtful && self.longest_ttl.max(tolerance).is_some_and(is_too_long) {
             return unit_error("a `ttl` or the clock tolerance");
         }
-        let (starts, ends): (Vec<_>, Vec<_>) = self.spans.into_iter().unzip();
-        let warnings = [
-            (self.is_unit_doubtful || self.has_long_calls, DOUBTFUL_UNIT),
-            (
-                is_short,
-                "the bound is longer than the history, so no delay can exceed it",
-            ),
-            (
-                starts.iter().max() > ends.iter().min(),
-                "one file ends before another begins; check that they use the same clock and time zone",
-            ),
-        ];
-        let warnings = warnings.iter().filter(|(applies, _)| *applies);
-        self.notes
-            .warnings
-            .extend(warnings.map(|(_, text)| (*text).to_owned()));
+        let (starts, ends): (Vec<_>, Vec<_>) = self.spans.iter().copied().unzip();
+        // If seconds are really milliseconds, delays only seem longer, but tokens seem to expire too early.
+        let needs_unit = self.longest_ttl.is_some()
+            || self.is_unit_doubtful && bound.max(tolerance) > Some(Duration::ZERO);
+        if self.is_unit_doubtful || self.has_long_calls {
+            match needs_unit {
+                true => self.doubt(UNCERTAIN_UNIT, SET_UNIT),
+                false => self
+                    .notes
+                    .warnings
+                    .push(format!("{UNCERTAIN_UNIT}; {SET_UNIT}")),
+            }
+        }
+        if is_short {
+            let warning = "the bound is longer than the history, so no delay can exceed it";
+            self.notes.warnings.push(warning.to_owned());
+        }
+        if tolerance.is_none() && starts.iter().max() > ends.iter().min() {
+            let advice = "check that they use the same clock and time zone, and confirm that with --clock-tolerance";
+            self.doubt("one file ends before another begins", advice);
+        }
         self.notes.times =
             (clock != Clock::Missing).then(|| Vec::from_iter(self.time_units).join(" and "));
         let check = AuthCheck::new(recording, strict, level, self.notes);
@@ -217,46 +235,76 @@ impl AuthReader {
         }
     }
 
-    fn warn_of_ignored(
-        &mut self,
-        source: &Source<'_>,
-        decoder: AuthEventDecoder<'_>,
-        prefix: &str,
-    ) {
-        self.notes.ignored_denials += decoder.ignored_denials.get();
+    fn doubt(&mut self, cause: impl Into<String>, advice: impl Into<String>) {
+        self.notes.doubts.push(Doubt::new(cause, advice));
+    }
+
+    fn note_errors(&mut self, source: &Source<'_>, decoder: AuthEventDecoder<'_>, prefix: &str) {
+        if decoder.ignored_denials.get() > 0 {
+            let advice = "record a denial with the error `denied`, or with `allowed: false`; to have the rejection of an expired token ignored, use the error `outdated-token`";
+            self.doubt(
+                format!("{prefix}calls were ignored whose errors look like denials"),
+                advice,
+            );
+        }
         let mut errors = Vec::from_iter(decoder.ignored.into_inner());
         errors.sort_by_key(|(_, (count, _))| Reverse(*count));
-        let errors = errors.iter().take(LISTED_MAX).map(|(code, (count, at))| {
+        let errors = Vec::from_iter(errors.iter().take(LISTED_MAX).map(|(code, (count, at))| {
             format!("{count} {code} (first on line {})", source.line_of(*at))
-        });
-        self.notes.has_recorder_given_up |= source.ignored_fields.contains(GAVE_UP);
-        let fields = source.ignored_fields.iter();
-        let fields = fields.filter(|it| !RECORDER_FIELDS.contains(&it.as_str()));
-        let fields = fields.take(LISTED_MAX).cloned();
-        let unknown = source
-            .events
-            .iter()
-            .filter(|it| source.has_rows() && it.has_error && it.stage == JepsenEventType::Info);
-        let unknown = Vec::from_iter(unknown);
-        let mut allowed = unknown.clone();
-        allowed.retain(|it| it.is_allowed == Some(true));
-        let [unknown, allowed] = [unknown, allowed].map(|events| {
-            let line = source.line_of(events.first()?.at);
-            Some(format!("{} (first on line {line})", events.len()))
-        });
-        for (what, list) in [
-            ("ignored errors", Vec::from_iter(errors)),
-            ("errors read as unknown outcomes", Vec::from_iter(unknown)),
-            (
-                "errors despite `allowed: true`, which can hide a violation",
-                Vec::from_iter(allowed),
-            ),
-            ("ignored fields", fields.collect()),
-        ] {
-            if !list.is_empty() {
-                let warning = format!("{prefix}{what}: {}", list.join(", "));
-                self.notes.warnings.push(warning);
-            }
+        }));
+        if !errors.is_empty() {
+            self.notes
+                .warnings
+                .push(format!("{prefix}ignored errors: {}", errors.join(", ")));
+        }
+        let summary = |what: &str, is_selected: &dyn Fn(&JepsenEvent<'_>) -> bool| {
+            let mut events = source.events.iter().filter(|it| is_selected(it));
+            let line = source.line_of(events.next()?.at);
+            Some(format!(
+                "{prefix}{what}: {} (first on line {line})",
+                1 + events.count()
+            ))
+        };
+        self.notes
+            .warnings
+            .extend(summary("errors read as unknown outcomes", &|it| {
+                source.has_rows() && it.has_error && it.stage == JepsenEventType::Info
+            }));
+        let contradictions = summary(
+            "calls that did not succeed despite `allowed: true`",
+            &|it| {
+                let flag = || Arguments::of(it).ok()?.flag("allowed").ok()?;
+                matches!(it.stage, JepsenEventType::Info | JepsenEventType::Fail)
+                    && it.is_allowed.or_else(flag) == Some(true)
+            },
+        );
+        if let Some(cause) = contradictions {
+            self.doubt(cause, "if such a call was allowed, give it an end and no error; otherwise remove `allowed`");
+        }
+    }
+
+    fn note_unknown_fields(&mut self, source: &Source<'_>, ignored: &[String], prefix: &str) {
+        let mut fields = source.ignored_fields.clone();
+        if fields.remove(GAVE_UP) {
+            let advice = "the field `gave-up` in the history has the reason";
+            self.doubt("the recorder gave up before the end of its test", advice);
+        }
+        for name in HARMLESS_FIELDS
+            .split(' ')
+            .chain(ignored.iter().map(String::as_str))
+        {
+            fields.remove(&field_name(name));
+        }
+        let names = Vec::from_iter(fields.into_iter().take(LISTED_MAX));
+        if !names.is_empty() {
+            let advice = format!(
+                "express them with known fields, such as `deny`, `ttl` and `node`; if they have no bearing on access, add --ignore-fields {}",
+                names.join(",")
+            );
+            self.doubt(
+                format!("{prefix}unknown fields: {}", names.join(", ")),
+                advice,
+            );
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Parses the times of events, and detects their unit.
 
-use super::super::event::JepsenEvent;
+use super::super::event::{JepsenEvent, is_never};
 use super::super::parse_error::JepsenParseError;
 use super::dates;
 use std::ops::Range;
@@ -82,6 +82,9 @@ impl Times {
         let (mut times, mut notation) = (Vec::new(), None);
         for event in events {
             let what = match event.time.as_deref().map(parse) {
+                Some(_) if event.time.as_deref().is_some_and(is_never) => {
+                    "this time stands for infinity; leave out the response of a call that never returned"
+                }
                 Some(Some((time, own))) if *notation.get_or_insert(own) == own => {
                     times.push(time);
                     continue;

@@ -1,33 +1,55 @@
-//! Rounded times stand for many histories. A violation must show in the reading that gives the calls the most freedom,
-//! and `ok` must hold in the reading that gives them the least.
+//! Rounded times and changes that timed out stand for many histories. A violation must show in the reading that gives the
+//! calls the most freedom, and `ok` must hold in the reading that gives them the least.
 
 use super::call::Phase;
 use super::constraints::Problem;
-use super::model::Level;
+use super::effects::Variable;
+use super::model::{Auth, AuthCallEffects, Level};
 use super::recording::Recording;
-use gatehouse_judge::linearizability::{Condition, Constraint, ConstraintOutcome, Interval};
+use gatehouse_judge::linearizability::{
+    Condition, Constraint, ConstraintOutcome, Interval, RecordedCall,
+};
 use gatehouse_judge::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Result of checking the strict reading.
 pub(super) enum StrictOutcome {
     Valid,
-    /// The true times of these calls may make a violation.
+    /// These calls conflict in this reading.
     Doubtful(BTreeSet<usize>),
     OverBudget,
 }
 
-/// Checks a recording that has the strict reading. Calls that begin and end at one time have no least free order. They
+/// The time at which a change with an unknown outcome may take effect.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum UnknownChanges {
+    AtAnyTime,
+    /// Never after an opposite change that was sent later and acknowledged.
+    InOrder,
+}
+
+pub(super) fn is_unknown_change(call: &RecordedCall<Auth>) -> bool {
+    call.answer().is_none() && call.may_succeed() && !call.call.operation.is_access()
+}
+
+/// Checks a recording that has the strict reading or exact times. Calls that begin and end at one time have no least free order. They
 /// are merged into one call if none affects another, because every order of them is then valid if that call is.
-pub(super) fn check_strictly(recording: &Recording, level: Level) -> StrictOutcome {
+pub(super) fn check_strictly(
+    recording: &Recording,
+    level: Level,
+    unknown: UnknownChanges,
+) -> StrictOutcome {
     if let Some(expiry) = recording.unplaced_expiry {
         return StrictOutcome::Doubtful([expiry].into());
     }
     let (model, history) = (recording.model(level), recording.at_level(level));
-    let Some(problem) = Problem::new(&model, &history, &recording.history) else {
+    let Some(mut problem) = Problem::new(&model, &history, &recording.history) else {
         return StrictOutcome::OverBudget;
     };
     let (mut intervals, mut constraints) = problem.constraints(true);
+    if unknown == UnknownChanges::InOrder {
+        forbid_late_effects(&mut problem, &mut constraints);
+    }
     let starts_early = level.bound().map(|it| recording.reading.bound(it)) >= Some(0);
     let tie_of = |event: usize| {
         let ties = &recording.ties;
@@ -73,6 +95,41 @@ pub(super) fn check_strictly(recording: &Recording, level: Level) -> StrictOutco
             let ids = conflict.calls.iter();
             let ids = ids.flat_map(|id| merged_into.remove(id).unwrap_or_else(|| vec![*id]));
             StrictOutcome::Doubtful(doubt(&Vec::from_iter(ids)))
+        }
+    }
+}
+
+/// Gives each unknown change a flag that must be unset when it takes effect, and that the next opposite change sets.
+fn forbid_late_effects(problem: &mut Problem<'_>, constraints: &mut [Constraint]) {
+    let calls = &problem.history.calls;
+    let is_change = |id: &usize| {
+        !calls[*id].call.operation.is_access()
+            && !matches!(calls[*id].call.phase, Phase::Decision(_))
+    };
+    let mut ids = Vec::from_iter((0..calls.len()).filter(is_change));
+    ids.sort_by_key(|id| calls[*id].sent);
+    // The unknown changes that no opposite one has followed yet, by variable and value.
+    let mut pending: BTreeMap<usize, BTreeMap<Text, Vec<usize>>> = BTreeMap::new();
+    for id in ids {
+        let mut overtaken = BTreeSet::new();
+        for (variable, value) in &constraints[id].writes {
+            let by_value = pending.entry(*variable).or_default();
+            match calls[id].answer() {
+                None => by_value.entry(value.clone()).or_default().push(id),
+                Some(_) => overtaken.extend(
+                    by_value
+                        .extract_if(.., |it, _| it != value)
+                        .flat_map(|it| it.1),
+                ),
+            }
+        }
+        for unknown in overtaken {
+            let flag = problem.variables.len();
+            problem.variables.push(Variable::Overtaken);
+            constraints[id].writes.push((flag, "set".into()));
+            let parts = constraints[unknown].condition.take().into_iter();
+            let is_unset = Condition::Equals(flag, Text::default());
+            constraints[unknown].condition = Some(Condition::all(parts.chain([is_unset])));
         }
     }
 }
