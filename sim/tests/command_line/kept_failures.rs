@@ -162,3 +162,18 @@ fn shrink_writes_only_below_the_working_directory() {
     let output = shrink.current_dir(&directory).output().unwrap();
     assert_eq!(json_lines(&output)[0]["plan"], "out/mine-1-shrunk.toml");
 }
+
+#[test]
+fn passing_search_hides_no_other_failure_in_its_directory() {
+    for (name, is_damaged) in [("fuzz-auth-7", false), ("damaged", true)] {
+        let report = tempfile::tempdir().unwrap();
+        let plan = write_put_plan(report.path(), name, "denied", "cluster.members = 1");
+        let run = simulate(report.path(), &["run", &plan, "--format", "json"]);
+        if is_damaged {
+            std::fs::write(json_lines(&run)[0]["history"].as_str().unwrap(), "{").unwrap();
+        }
+        simulate(report.path(), &["fuzz", "--profile", "v2", "--seed", "1"]);
+        let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        assert_eq!(summary.status.code(), Some(1), "{summary:?}");
+    }
+}

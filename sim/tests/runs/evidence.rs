@@ -154,3 +154,20 @@ fn run_that_misses_its_order_is_undecided() {
         assert_eq!(conclusion(plan, &[]).kind, kind);
     }
 }
+
+#[test]
+fn window_that_the_set_up_has_used_up_is_not_reached() {
+    for (steps, kind) in [(1, VerdictKind::Ok), (45, VerdictKind::Undecided)] {
+        let text = format!(
+            "version = 1\nname = 'p'\nwindow = [{{ name = 'token-resolved-to-proposed', ms = 1500 }}]\nsetup = [{}]
+            client = [{{ name = 'c', steps = [{{ do = 'put', key = 'k' }}] }}]",
+            "{ do = 'put', key = 'k' },".repeat(steps)
+        );
+        let verdict = conclusion(toml::from_str(&text).unwrap(), &[]);
+        assert_eq!(verdict.kind, kind, "{verdict}");
+        assert!(
+            verdict.is_ok() || verdict.sentence.starts_with("window 1"),
+            "{verdict}"
+        );
+    }
+}

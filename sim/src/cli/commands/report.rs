@@ -137,18 +137,11 @@ fn add_histories(
         }
         // This is a replay or a minimised plan of the search, or is left from an earlier search. Only a failure that
         // would otherwise go unnoticed counts.
-        let is_unnoticed = |history: History| {
-            let run = (&history.header.scenario, history.header.seed);
-            let has_passed = history.header.variation.is_empty()
-                && campaign
-                    .clean_runs()
-                    .any(|it| (&it.scenario, it.seed) == run);
-            !has_passed && history.header.bug.is_none() && verdict_of(&history).is_failure()
-        };
         if has_search
             && !is_replaced
             && name.to_string_lossy().starts_with("fuzz-")
-            && !(has_search_passed && load_history(&file).is_ok_and(is_unnoticed))
+            && !(has_search_passed
+                && load_history(&file).is_ok_and(|it| is_unnoticed(&it, campaign)))
         {
             if has_search_passed {
                 let file = file.display();
@@ -186,6 +179,11 @@ fn add_histories(
                 if has_search || has_own_files && file.extension() != Some("jsonl".as_ref()) =>
             {
                 print_stderr(&format!("skipping {}", abbreviated(&error.to_string())));
+                // The log still has the verdict of a run whose history is damaged.
+                let logged = latest.runs.iter_mut();
+                logged
+                    .filter(|it| it.history_name() == Some(name))
+                    .for_each(|it| it.history = None);
                 continue;
             }
             Err(error) => return Err(error.into()),
@@ -204,6 +202,15 @@ fn add_histories(
     latest.runs.retain(|run| run.history.is_none());
     campaign.runs.append(&mut latest.runs);
     Ok(())
+}
+
+/// Whether `history` has a failure without a planted bug, and `campaign` has no result of its run.
+fn is_unnoticed(history: &History, campaign: &Campaign) -> bool {
+    let header = &history.header;
+    let is_listed = header.variation.is_empty()
+        && (campaign.clean_runs())
+            .any(|it| (&it.scenario, it.seed) == (&header.scenario, header.seed));
+    !is_listed && header.bug.is_none() && verdict_of(history).is_failure()
 }
 
 /// Returns the files that may be histories, and whether `directory` itself has `.jsonl` files.

@@ -281,3 +281,27 @@ fn suggest_explore(scenarios: &[Scenario], args: &ValidatedArgs) {
         ));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{SimulatorArgs, SimulatorCommand};
+    use clap::Parser as _;
+
+    #[test]
+    fn runs_of_many_seeds_are_not_listed_in_advance() {
+        let line = "gatehouse-sim run --all --seeds 1..10000000".split(' ');
+        let typed = SimulatorArgs::try_parse_from(line).unwrap();
+        let args = ValidatedArgs::new(&typed.options()).unwrap();
+        let Some(SimulatorCommand::Run { seeds, .. }) = typed.command else {
+            panic!("expected the run command");
+        };
+        let all = scenarios::all().unwrap();
+        let work = Work::new(&all, &seeds, &args);
+        assert_eq!(work.count, all.len() * 10_000_000);
+        for (number, at, seed) in [(9_999_999, 0, 10_000_000), (10_000_000, 1, 1)] {
+            let (file, spec, is_last) = work.get(number);
+            assert_eq!((file, spec.seed, is_last), (&*all[at].file, seed, at == 0));
+        }
+    }
+}
