@@ -16,7 +16,7 @@ use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::plan::{BUG_ENTRIES, BugEntry, ExpectedBug, Plan};
+use gatehouse_sim::plan::{BUG_ENTRIES, BugEntry, ExpectedBug, Plan, check_bug_name};
 use gatehouse_sim::run::{
     Evidence, FinishedRun, PASSWORD_MARKER, RunOptions, RunSpec, log_lines, run,
 };
@@ -379,6 +379,12 @@ fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
             let is_shown = plans.iter().any(|plan| plan.is_expected_to_show(bug));
             assert!(is_shown, "no scenario shows {}", bug.slug());
         }
+        for line in include_str!("../mutants/auth-bugs.txt")
+            .lines()
+            .filter(|it| !it.starts_with('#'))
+        {
+            check_bug_name(line.split(':').next().unwrap())?;
+        }
         for BugEntry {
             name,
             scenarios,
@@ -386,7 +392,13 @@ fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
         } in &*BUG_ENTRIES
         {
             assert!(FuzzProfile::named(profile).is_some(), "{name}: {profile}");
-            assert!(!scenarios.is_empty(), "no scenario shows {name}");
+            let is_in_slice = include_str!("../mutants/auth-bugs.txt")
+                .lines()
+                .any(|it| it == name);
+            assert!(
+                !scenarios.is_empty() || is_in_slice,
+                "neither a scenario nor the slice shows {name}"
+            );
             for scenario in scenarios {
                 let mut plan = Plan::clone(&scenarios::named(&scenario.name)?.plan);
                 plan.shows = plan.expected_bugs();

@@ -7,7 +7,8 @@
 //! name = "watch-skips-check"          # for `--bug`; variants of one bug end in /a, /b, …
 //! description = "A watch is created without a permission check."
 //! properties = ["P13"]                # the checker must report one of these
-//! scenarios = [{ name = "watch-auth", by = ["reader"] }]  # like `shows` in these scenarios; `by` is optional
+//! scenarios = [{ name = "watch-auth", by = ["reader"] }]  # like `shows` in these scenarios; `by` is optional.
+//!                                     # Empty if the slice of the matrix finds it: see ../auth-bugs.txt
 //! profile = "auth"                    # for `bugs --random`
 //! [[bug.edit]]
 //! file = "src/state/mod.rs"

@@ -180,7 +180,7 @@ pub(crate) struct FuzzArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct MatrixArgs {
     /// Runs the cells of the whole matrix that have these values, such as put lagging cut-off. Of several values of one axis,
-    /// a cell needs one [default: the slice of about 800 cells]
+    /// a cell needs one [default: the slice of about 300 cells]
     #[arg(value_name = "VALUE")]
     pub(crate) filter: Vec<String>,
     /// Runs the whole matrix
@@ -242,6 +242,9 @@ pub(crate) struct BugsCommandArgs {
     /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
     #[arg(long)]
     pub(crate) random: bool,
+    /// Searches the slice of the matrix, as for a bug without a scenario
+    #[arg(long, conflicts_with = "random")]
+    pub(crate) matrix: bool,
     #[command(flatten)]
     pub(crate) seeds: SeedArgs,
     /// Minimises each plan that detects a bug, and reports how many calls the minimised plan has

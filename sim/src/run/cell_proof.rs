@@ -1,15 +1,15 @@
 //! Checks that the history of a cell of the matrix shows what the cell's name says. Otherwise the run proves nothing.
 
+use super::member_state::MemberAtMoment;
 use super::recorder::{CellAnswer, RunDiagnostics};
-use gatehouse_clients::matrix::{Cell, Phase, State};
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::matrix::{Cell, Phase, State, labels};
+use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::calls::{self, Call, notes::V2_NO_VALUE};
-use gatehouse_judge::record::{
-    Annotation, AnnotationKind, FaultEvent, History, HistoryEventKind, Op, Outcome,
-};
+use gatehouse_judge::record::{AnnotationKind, History, Op, Outcome};
 use gatehouse_judge::{Refusal, words};
+use std::collections::BTreeMap;
 
-/// Says what is missing, if `plan` is that of a cell and its run does not prove the cell. Otherwise notes the caller's answer.
+/// Says what is missing, if `plan` is that of a cell and its run does not prove the cell. Otherwise notes the callers' answers.
 pub(super) fn gap(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> Option<String> {
     let cell = Cell::named(&plan.name).filter(|cell| cell.why_impossible().is_none())?;
     let own = match history.header.etcd {
@@ -19,205 +19,273 @@ pub(super) fn gap(plan: &Plan, history: &History, notes: &mut RunDiagnostics) ->
     if own.clients != plan.clients {
         return None;
     }
-    let proof = prove(&cell, plan, history, notes);
-    notes.cell_answer = proof.as_ref().ok().copied();
+    let all = calls::read(history);
+    let proof = labelled_calls(&cell, plan, &all, notes).and_then(|labelled| {
+        let run = CellRun {
+            cell,
+            plan,
+            history,
+            labelled,
+        };
+        run.prove(notes)
+    });
     // The proof has looked at every step, and a denial is no sign of a mistake here.
     notes.untested.clear();
-    proof
-        .err()
-        .map(|gap| format!("the cell is not proved: {gap}"))
+    match proof {
+        Ok(answers) => {
+            notes.cell_answer = answers.first().map(|it| it.1);
+            notes.cell_answers = answers;
+            None
+        }
+        Err(gap) => Some(format!("the cell is not proved: {gap}")),
+    }
 }
 
-fn prove(
+/// Returns the calls of the steps with a label, after checking that root's steps and the warm-ups have worked.
+fn labelled_calls<'r>(
     cell: &Cell,
-    plan: &Plan,
-    history: &History,
+    plan: &'r Plan,
+    all: &BTreeMap<u64, Call<'r>>,
     notes: &RunDiagnostics,
-) -> Result<CellAnswer, String> {
-    let all = calls::read(history);
-    let (mut labelled, mut warm_up) = (Vec::new(), true);
+) -> Result<BTreeMap<&'r str, Call<'r>>, String> {
+    let mut labelled = BTreeMap::new();
     for (finished, _) in &notes.steps {
-        let step = &plan.clients[finished.client].steps[finished.step];
-        let (label, call) = (
-            step.when.label.as_deref(),
-            finished.call.and_then(|it| all.get(&it)),
-        );
-        let is_caller = plan.clients[finished.client].name == "alice";
-        warm_up &= !(is_caller && label == Some("call"));
+        let client = &plan.clients[finished.client];
+        let step = &client.steps[finished.step];
+        let call = finished.call.and_then(|it| all.get(&it));
         let outcome = call.and_then(|it| it.outcome);
-        let may_fail = is_caller && !warm_up || label == Some("warm") && cell.has_early_attempt();
-        if !may_fail && !outcome.is_some_and(has_worked) {
+        if must_work(cell, &client.name, step) && !outcome.is_some_and(has_worked) {
             let result = outcome.map_or("skipped".to_owned(), words::outcome);
             return Err(format!(
                 "the step {} was {result}",
                 words::describe_op(&step.op)
             ));
         }
-        labelled.extend(label.zip(call));
+        labelled.extend(step.when.label.as_deref().zip(call.copied()));
     }
-    let find = |label| {
-        let found = labelled.iter().find(|it| it.0 == label);
-        found
-            .map(|it| it.1)
-            .ok_or(format!("the step \"{label}\" was not made"))
-    };
-    let (call, change, done) = (find("call")?, find("change")?, find("done")?);
-    if !is_in_state(cell.state, history, call, change, done) {
-        return Err(format!(
-            "n{} was not in the state {}",
+    Ok(labelled)
+}
+
+fn must_work(cell: &Cell, client: &str, step: &PlanStep) -> bool {
+    let mut awaited = step.awaited();
+    match step.when.label.as_deref() {
+        _ if matches!(step.op, Op::Health { .. }) => false,
+        Some(labels::BEFORE | labels::AFTER) => false,
+        Some(label) if label.starts_with(labels::WARM) => cell.has_warm_up(),
+        _ => client == "admin" || awaited.any(|it| it == labels::ROOT),
+    }
+}
+
+struct CellRun<'r> {
+    cell: Cell,
+    plan: &'r Plan,
+    history: &'r History,
+    labelled: BTreeMap<&'r str, Call<'r>>,
+}
+
+impl CellRun<'_> {
+    fn call(&self, label: &str) -> Result<&Call<'_>, String> {
+        let call = self.labelled.get(label);
+        call.ok_or_else(|| format!("the step \"{label}\" was not made"))
+    }
+
+    /// Returns the answer to each call of the cell, beginning with the one in its name.
+    fn prove(&self, notes: &RunDiagnostics) -> Result<Vec<(Cell, CellAnswer)>, String> {
+        let cell = &self.cell;
+        // The checker compares both decisions with those of its model.
+        let [before, after] =
+            [labels::BEFORE, labels::AFTER].map(|it| self.answer(cell, self.call(it)?));
+        let expected = match cell.change.is_gain {
+            true => (CellAnswer::Denied, CellAnswer::Allowed),
+            false => (CellAnswer::Allowed, CellAnswer::Denied),
+        };
+        if (before?, after?) != expected {
+            return Err(
+                "the leader decided a request in the same way before and after the change"
+                    .to_owned(),
+            );
+        }
+        if !self.is_in_state(notes)? {
+            let member = self.call(labels::CALL)?.member;
+            return Err(format!(
+                "n{member} was not in the state {}",
+                cell.state.name()
+            ));
+        }
+        let calls = cell
+            .calls()
+            .into_iter()
+            .map(|call| (call, cell.label(labels::CALL, call)));
+        let calls = calls.filter(|(_, label)| self.plan.labelled(label).is_some());
+        let prove = |(call, label): (_, String)| {
+            let own = cell.with_call(call);
+            let answer = self.prove_call(&own, &label, notes);
+            Ok((
+                own,
+                answer.map_err(|gap| format!("{} {gap}", own.call.name))?,
+            ))
+        };
+        calls.map(prove).collect()
+    }
+
+    fn prove_call(
+        &self,
+        cell: &Cell,
+        label: &str,
+        notes: &RunDiagnostics,
+    ) -> Result<CellAnswer, String> {
+        let (call, change) = (self.call(label)?, self.call(labels::CHANGE)?);
+        let is_held = self.history.annotations().any(|it| {
+            (it.kind, it.member) == (AnnotationKind::Hold, call.member)
+                && (it.from_us <= change.sent_us && change.ended_us <= it.until_us)
+                && it.description.starts_with(&format!("\"{label}\""))
+        });
+        if cell.phase == Phase::Held && !is_held {
+            return Err("was not held during the change".to_owned());
+        }
+        if cell.keeps_stream() && !notes.call_ids.is_on_kept_stream(call.number) {
+            return Err("came after the stream of the warm-up had ended".to_owned());
+        }
+        let answer = self.answer(cell, call)?;
+        let open_until = match answer {
+            CellAnswer::Allowed => labels::DONE,
+            _ => labels::BEGIN,
+        };
+        match cell.has_call_first() && call.ended_us < self.call(open_until)?.ended_us {
+            true => Err("ended too early".to_owned()),
+            false => Ok(answer),
+        }
+    }
+
+    fn answer(&self, cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
+        let lacks_quorum = matches!(cell.state, State::CutOff | State::Deposed | State::Lossy);
+        // Without a quorum, etcd has many errors, and some of its calls wait as long as their client does.
+        let is_excused = lacks_quorum && self.history.header.etcd.is_some();
+        let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
+        match call.outcome {
+            Some(Outcome::Ok(_)) if !is_stream || call.has_left_stream() => Ok(CellAnswer::Allowed),
+            Some(Outcome::Ok(reply)) => {
+                let is_cancelled = reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
+                match cell.state {
+                    _ if is_cancelled || reply.stream_error.is_some() => Ok(CellAnswer::Denied),
+                    // `docs/auth.md`: "A watch stream also fails with `Unavailable` if its member catches up by installing a snapshot".
+                    state if state == State::CaughtUp || is_excused => Ok(CellAnswer::Unavailable),
+                    _ => Err("ended without a reason".to_owned()),
+                }
+            }
+            Some(outcome) if has_worked(outcome) => Ok(CellAnswer::Allowed),
+            Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message }) => {
+                // `docs/auth.md`: "Without a quorum, the call fails with `Unavailable`".
+                let is_unavailable = code == "Unavailable"
+                    && is_from_member(message)
+                    && (lacks_quorum || message.contains("interrupted by a snapshot"));
+                match is_denial(code, message) {
+                    true => Ok(CellAnswer::Denied),
+                    false if is_unavailable || is_excused => Ok(CellAnswer::Unavailable),
+                    false => Err(format!("got no decision, but {code} \"{message}\"")),
+                }
+            }
+            None => Err("was never answered".to_owned()),
+        }
+    }
+
+    /// Whether the member was in its state when the calls had reached it, or had been released.
+    fn is_in_state(&self, notes: &RunDiagnostics) -> Result<bool, String> {
+        let (cell, call, change) = (
+            &self.cell,
+            self.call(labels::CALL)?,
+            self.call(labels::CHANGE)?,
+        );
+        let (done, arrived) = (self.call(labels::DONE)?, self.call(labels::ARRIVED)?);
+        let moment = match cell.state {
+            // A call may move the leadership.
+            State::Leader | State::Follower => done.ended_us,
+            _ => arrived.ended_us,
+        };
+        let it = MemberAtMoment::read(
+            self.history,
             call.member,
-            cell.state.name()
-        ));
-    }
-    let spans_change = |it: &Annotation| {
-        (it.kind, it.member) == (AnnotationKind::Hold, call.member)
-            && it.from_us <= change.sent_us
-            && change.ended_us <= it.until_us
-    };
-    if cell.phase == Phase::Held && !history.annotations().any(spans_change) {
-        return Err("the call was not held during the change".to_owned());
-    }
-    if cell.keeps_stream() && !notes.call_ids.is_on_kept_stream(call.number) {
-        return Err("the stream of the warm-up had ended".to_owned());
-    }
-    let answer = answer(cell, call)?;
-    let open_until = if answer == CellAnswer::Allowed {
-        done
-    } else {
-        find("begin")?
-    };
-    match cell.has_call_first() && call.ended_us < open_until.ended_us {
-        true => Err("the call ended too early".to_owned()),
-        false => Ok(answer),
+            moment,
+            [self.call(labels::BEGIN)?, change],
+        );
+        let is_first = cell.has_state_first();
+        Ok(match cell.state {
+            State::Leader => it.is_leader,
+            State::Follower => !it.is_leader && notes.injected_faults.is_empty(),
+            State::Lagging | State::CutOff | State::Distant => {
+                it.lacks_change && !it.believes_to_lead && notes.injected_faults.contains(&0)
+            }
+            State::Deposed => it.lacks_change && it.believes_to_lead && !it.is_leader,
+            State::Restarted | State::Upgraded => {
+                it.starts > 1
+                    && (is_first || it.lacks_change || cell.change.name == "cluster-forced")
+            }
+            State::CaughtUp => it.has_change_from_snapshot,
+            State::Joined => it.starts == 1 && (is_first || it.lacks_change),
+            State::Lossy => {
+                notes.injected_faults.contains(&0) && !notes.ineffective_faults.contains(&0)
+            }
+            // Root's steps have raised the alarm.
+            State::NoSpace => true,
+            State::Congested => {
+                let unread_ms = self
+                    .plan
+                    .labelled(labels::CALL)
+                    .and_then(|it| it.step.when.unread_ms);
+                done.ended_us < call.sent_us + 1_000 * unread_ms.unwrap_or(0)
+            }
+            _ => false,
+        })
     }
 }
 
 /// Whether a call has succeeded, or has got an error that only a caller with access gets.
 fn has_worked(outcome: &Outcome) -> bool {
-    use Refusal::{LearnerLags, NoDowngrade, NotALearner, NotLeader};
+    use Refusal::{Compacted, LearnerLags, NoDowngrade, NoSpace, NotALearner, NotLeader};
     match outcome {
         Outcome::Ok(_) => true,
         Outcome::Refused { message, .. } => matches!(
             Refusal::from_message(message),
-            Some(NotLeader | LearnerLags | NotALearner | NoDowngrade)
+            Some(NotLeader | LearnerLags | NotALearner | NoDowngrade | NoSpace | Compacted)
         ),
         Outcome::Unknown { .. } => false,
     }
 }
 
-/// Whether the member of `call` was in `state` when the step `done` returned, or when the call ended before that.
-fn is_in_state(
-    state: State,
-    history: &History,
-    call: &Call<'_>,
-    change: &Call<'_>,
-    done: &Call<'_>,
-) -> bool {
-    // The entry of the change lies after the first of these indices, and not after the second.
-    let (mut leaders, mut before, mut after) = (Vec::new(), 0, 0);
-    let (mut starts, mut applied, mut installed, mut has_fault) = (0, 0, 0, false);
-    // The start of etcd is recorded only if a fault causes it.
-    let is_etcd = history.header.etcd.is_some();
-    starts += u64::from(is_etcd && call.member <= 3);
-    let until_us = done.ended_us.min(call.ended_us);
-    for event in history.events.iter().take_while(|it| it.at_us <= until_us) {
-        let (member, index, is_snapshot) = match event.what {
-            HistoryEventKind::Applied(ref it) => (it.member, it.index, false),
-            HistoryEventKind::Installed(ref it) => (it.member, it.index, true),
-            HistoryEventKind::Reached {
-                member,
-                index,
-                snapshot,
-            } => (member, index, snapshot),
-            HistoryEventKind::Role {
-                member,
-                leader: true,
-                ..
-            } => {
-                leaders.push(member);
-                continue;
-            }
-            HistoryEventKind::Started { member, .. } => {
-                starts += u64::from(member == call.member);
-                continue;
-            }
-            ref what => {
-                let (fault, member) = (FaultEvent::of(what), call.member);
-                starts += u64::from(is_etcd && fault == Some(FaultEvent::Restart { member }));
-                has_fault |= fault.is_some();
-                continue;
-            }
-        };
-        for (highest, is_raised) in [
-            (&mut before, event.at_us < change.sent_us),
-            (&mut after, event.at_us <= change.ended_us),
-            (&mut applied, member == call.member),
-            (&mut installed, member == call.member && is_snapshot),
-        ] {
-            if is_raised {
-                *highest = index.max(*highest);
-            }
-        }
-    }
-    let (is_leader, is_behind) = (leaders.last() == Some(&call.member), applied <= before);
-    match state {
-        State::Leader => is_leader,
-        State::Follower => !is_leader,
-        State::Lagging | State::CutOff => is_behind && has_fault && !is_leader,
-        State::Deposed => is_behind && !is_leader && leaders.contains(&call.member),
-        State::Restarted => starts > 1,
-        State::CaughtUp => installed >= after,
-        State::Joined => starts == 1 && call.member > 3,
-        _ => false,
-    }
-}
-
-fn answer(cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
-    let has_no_quorum = matches!(cell.state, State::CutOff | State::Deposed);
-    let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
-    match call.outcome {
-        Some(Outcome::Ok(_)) if !is_stream || call.has_left_stream() => Ok(CellAnswer::Allowed),
-        Some(Outcome::Ok(reply)) => {
-            let is_cancelled = reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
-            match cell.state {
-                _ if is_cancelled || reply.stream_error.is_some() => Ok(CellAnswer::Denied),
-                // `docs/auth.md`: "A watch stream also fails with `Unavailable` if its member catches up by installing a snapshot".
-                State::CaughtUp => Ok(CellAnswer::Unavailable),
-                _ => Err("the stream ended without a reason".to_owned()),
-            }
-        }
-        Some(outcome) if has_worked(outcome) => Ok(CellAnswer::Allowed),
-        Some(Outcome::Refused { code, message }) if code != "Unavailable" => {
-            match Refusal::from_message(message) {
-                Some(
-                    Refusal::UserEmpty
-                    | Refusal::UserNotFound
-                    | Refusal::InvalidToken
-                    | Refusal::OldRevision
-                    | Refusal::AuthFailed,
-                ) => Ok(CellAnswer::Denied),
-                _ if code == "PermissionDenied" => Ok(CellAnswer::Denied),
-                _ => Err(format!("the call failed for another reason: {message}")),
-            }
-        }
-        // A member ends a v2 watch without giving a reason.
-        Some(Outcome::Unknown { message, .. }) if message == V2_NO_VALUE => Ok(CellAnswer::Denied),
-        // `docs/auth.md`: "Without a quorum, the call fails with `Unavailable`".
-        Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message })
-            if code == "Unavailable"
-                && is_from_member(message)
-                && (has_no_quorum || message.contains("interrupted by a snapshot")) =>
-        {
-            Ok(CellAnswer::Unavailable)
-        }
-        outcome => Err(format!(
-            "the call got no decision: it was {}",
-            outcome.map(words::outcome).unwrap_or_default()
-        )),
-    }
+fn is_denial(code: &str, message: &str) -> bool {
+    use Refusal::{
+        AuthFailed, InvalidToken, OldRevision, PermissionDenied, UserEmpty, UserNotFound,
+    };
+    // Some of etcd's services send its internal errors, and a member ends a v2 watch without giving a reason.
+    let refusal = Refusal::from_message(&message.replacen("auth: ", "etcdserver: ", 1));
+    code == "PermissionDenied"
+        || ["auth: user not found", V2_NO_VALUE].contains(&message)
+        || matches!(
+            refusal,
+            Some(
+                UserEmpty
+                    | UserNotFound
+                    | InvalidToken
+                    | OldRevision
+                    | AuthFailed
+                    | PermissionDenied
+            )
+        )
 }
 
 /// Whether an error is a member's answer, and not that of a lost connection. The v2 API has no details for users and roles.
 fn is_from_member(message: &str) -> bool {
     message.contains("etcdserver: ") || message.starts_with("500 ")
+}
+
+impl RunDiagnostics {
+    /// Returns the number of the last call of the step of `plan` that has this label, if the step has made one.
+    pub fn call_of(&self, plan: &Plan, label: &str) -> Option<u64> {
+        let mut steps = self.steps.iter().map(|(step, _)| step);
+        let label_of =
+            |client: usize, step: usize| plan.clients[client].steps[step].when.label.as_deref();
+        steps
+            .find(|it| label_of(it.client, it.step) == Some(label))?
+            .call
+    }
 }

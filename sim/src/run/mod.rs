@@ -22,6 +22,7 @@ mod header;
 mod holds;
 mod judge;
 pub mod log_lines;
+mod member_state;
 mod observed_order;
 mod open_calls;
 mod options;

@@ -19,7 +19,7 @@ pub(super) fn add(finding: &mut Verdict, plan: &Plan, history: &History) {
     }
     let mut calls = calls::read(history);
     calls.retain(|_, call| {
-        call.client == "setup" || plan.clients.iter().any(|it| it.is_called(call.client))
+        call.is_setup() || plan.clients.iter().any(|it| it.is_called(call.client))
     });
     let open = Vec::from_iter(calls.values().filter(|call| call.outcome.is_none()));
 

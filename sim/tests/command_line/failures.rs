@@ -42,7 +42,7 @@ fn every_name_and_command_of_a_failure_repeats_it() {
             " --bug stale-member-check/a",
         ),
         (
-            "matrix put role-deleted lagging follower after".into(),
+            "matrix put role-deleted lagging follower after simple".into(),
             " --bug stale-member-check/a",
         ),
     ]

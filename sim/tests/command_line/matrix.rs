@@ -3,7 +3,7 @@
 use super::reports::{assert_has, run_line};
 use super::{assert_rejected, json_lines, stdout};
 
-const CELLS: &str = "matrix put get role-deleted lagging follower after";
+const CELLS: &str = "matrix put role-deleted user-deleted lagging follower after simple";
 
 #[test]
 fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
@@ -14,13 +14,13 @@ fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
     );
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(0), "{text}");
-    let first = "1 of 4 cells fail. They have in common: call put; state lagging\n";
+    let first = "2 of 4 cells fail. They have in common: state lagging\n";
     assert!(text.starts_with(first), "{text}");
     assert_has(
         &text,
         &[
             "the race:",
-            "\nfound the planted bug stale-member-check/a: 4 cells with seed 1; 1 failed",
+            "\nfound the planted bug stale-member-check/a: 4 cells with seed 1; 2 failed",
         ],
     );
     let again = text
@@ -33,20 +33,15 @@ fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
     for command in ["replay", "run"] {
         assert_has(
             &stdout(&run_line(report.path(), &format!("{command} {again}"))),
-            &["violation P1"],
+            &["violation P2"],
         );
     }
     let page = std::fs::read_to_string(report.path().join("matrix.html")).unwrap();
-    let link = page
-        .split_once("\"page\":\"")
-        .unwrap()
-        .1
-        .split('"')
-        .next()
-        .unwrap();
+    let before = page.split_once("\",\"result\":\"failed\"").unwrap().0;
+    let link = before.rsplit('"').next().unwrap();
     assert_has(
         &std::fs::read_to_string(report.path().join(link)).unwrap(),
-        &["P1"],
+        &["P2"],
     );
 }
 
@@ -108,10 +103,27 @@ fn unknown_value_and_impossible_cell_are_rejected() {
 }
 
 #[test]
+fn slice_finds_a_bug_and_names_its_cell() {
+    let report = tempfile::tempdir().unwrap();
+    let output = run_line(report.path(), "bugs --matrix range-merge-edges/d");
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert_has(&stdout(&output), &["found by P14 in ", "again: "]);
+}
+
+#[test]
+fn cell_can_be_explored() {
+    let report = tempfile::tempdir().unwrap();
+    let cell = "put--role-revoked--follower--after--simple--grpc--default";
+    let output = run_line(report.path(), &format!("explore {cell} --delays 0"));
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert_has(&stdout(&output), &["orders reached"]);
+}
+
+#[test]
 fn report_combines_the_shards_of_the_matrix() {
     let report = tempfile::tempdir().unwrap();
     for (shard, code, text) in [
-        (2, 5, "no results from matrix-put-get-"),
+        (2, 5, "no results from matrix-put-role-"),
         (1, 0, "\nok: 4 of 4 runs"),
     ] {
         let output = run_line(report.path(), &format!("{CELLS} --shard {shard}/2"));

@@ -6,6 +6,7 @@
 
 #[path = "../bugs/mod.rs"]
 mod bugs;
+mod concurrent_steps;
 mod deadlines;
 mod evidence;
 mod fault_timing;

@@ -3,13 +3,13 @@
 use super::revocation_table;
 use super::size::thorough;
 use gatehouse::planted::Bug;
-use gatehouse_judge::calls::{self, Call};
-use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
+use gatehouse_judge::calls;
+use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Effort, judge};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::matrix::{self, Cell, Credential, Phase};
-use gatehouse_sim::plan::Plan;
+use gatehouse_sim::plan::{AuditLevel, Plan};
 use gatehouse_sim::run::{CellAnswer, FinishedRun, RunOptions, RunSpec, run, run_each};
 use std::ops::ControlFlow;
 
@@ -37,7 +37,7 @@ fn reversals(cell: &Cell, run: &FinishedRun) -> Vec<History> {
     // After the other changes, a member may reject the token.
     let keeps_token = match cell.change.name {
         "role-revoked" | "permission-revoked" | "role-deleted" => true,
-        "token-expired" => {
+        "token-expired" | "token-evicted" => {
             cell.phase == Phase::Open && ["lock", "campaign"].contains(&cell.call.name)
         }
         _ => cell.change.is_gain,
@@ -50,10 +50,10 @@ fn reversals(cell: &Cell, run: &FinishedRun) -> Vec<History> {
 }
 
 fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> {
-    let plan = cell.plan();
-    let (step, all) = (plan.labelled("call").unwrap(), calls::read(&run.history));
-    let own = Vec::from_iter(all.values().filter(|call| call.client == step.client.name));
-    let (warm_up, call) = (own[step.position - 1], own[step.position]);
+    let (plan, all) = (cell.plan(), calls::read(&run.history));
+    let labelled = |label| all.get(&run.notes.call_of(&plan, label)?);
+    let call = labelled("call")?;
+    let warm_up = labelled("warm").unwrap_or(call);
     let opposite = match call.outcome? {
         // The history of a v2 call has no log position, and the manual allows both answers to one that overlaps the change.
         _ if cell.call.is_v2() && cell.phase == Phase::Held => return None,
@@ -69,7 +69,7 @@ fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> 
         Outcome::Refused { .. } => Outcome::Ok(Box::default()),
         _ if run.notes.cell_answer == Some(CellAnswer::Unavailable) => return None,
         // `docs/auth.md`: "a running call whose token expires" continues, so a held stream may.
-        Outcome::Ok(_) if (cell.phase, cell.change.name) == (Phase::Held, "token-expired") => {
+        Outcome::Ok(_) if cell.phase == Phase::Held && cell.change.name.starts_with("token-") => {
             return None;
         }
         // The stream goes on.
@@ -88,7 +88,7 @@ fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> 
                 _ => return None,
             };
             let value = if cell.phase == Phase::Open { "3" } else { "0" };
-            (reply.kvs[0].key, reply.kvs[0].value) = ("/a/2".into(), value.into());
+            (reply.kvs[0].key, reply.kvs[0].value) = ("/a/watched2".into(), value.into());
             Outcome::Ok(reply)
         }
     };
@@ -135,7 +135,7 @@ fn describe(cell: &Cell) -> String {
 
 #[test]
 fn slice_passes_and_the_checker_judges_each_decision() {
-    let cells = matrix::slice();
+    let cells = matrix::slice(1);
     let spec = |number: usize| RunSpec {
         plan: cells[number].plan().into(),
         seed: 1,
@@ -145,10 +145,12 @@ fn slice_passes_and_the_checker_judges_each_decision() {
         },
     };
     let (mut pending, mut problems, mut reversed_cells) = (cells.iter(), Vec::new(), 0);
-    let (mut allowed, mut failed) = (Vec::new(), Vec::new());
+    let (mut allowed, mut failed, mut decisions) = (Vec::new(), Vec::new(), 0);
     run_each(cells.len(), spec, 2, |run| {
         let cell = pending.next().unwrap();
-        allowed.extend((run.notes.cell_answer == Some(CellAnswer::Allowed)).then_some(*cell));
+        let answers = run.notes.cell_answers.iter();
+        allowed.extend(answers.filter_map(|it| (it.1 == CellAnswer::Allowed).then_some(it.0)));
+        decisions += run.auth_decisions();
         if run.verdict.kind != VerdictKind::Ok || run.notes.cell_answer.is_none() {
             failed.push((run.verdict.kind != VerdictKind::Violation, cell));
             return ControlFlow::Continue(());
@@ -183,6 +185,7 @@ fn slice_passes_and_the_checker_judges_each_decision() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     assert_eq!(revocation_table::unexcused(&allowed), [""; 0]);
     assert!(reversed_cells * 4 > cells.len() * 3, "{reversed_cells}");
+    assert!(decisions >= 50_000, "{decisions}");
 }
 
 #[test]
@@ -202,13 +205,8 @@ fn error_that_stands_for_a_decision_is_judged() {
         let mut plan = cell.plan();
         // The audit record of the original answer would reveal the change.
         plan.cluster.audit = None;
-        let mut history = run(&plan.into(), 1, &RunOptions::default()).history;
-        let own = |call: &Call<'_>| call.client == "alice";
-        let last = calls::read(&history)
-            .into_values()
-            .rfind(own)
-            .unwrap()
-            .number;
+        let run = run(&plan.clone().into(), 1, &RunOptions::default());
+        let (last, mut history) = (run.notes.call_of(&plan, "call").unwrap(), run.history);
         history
             .events
             .retain(|it| !matches!(it.what, HistoryEventKind::Served { call, .. } if call == last));
@@ -227,7 +225,9 @@ fn error_that_stands_for_a_decision_is_judged() {
 #[test]
 fn each_member_must_record_a_v2_change_with_its_caller() {
     let name = "v2-grant--new-user--leader--after--password--json--unbounded";
-    let history = run_cell(&Cell::named(name).unwrap()).history;
+    let mut plan = Cell::named(name).unwrap().plan();
+    plan.cluster.audit = Some(AuditLevel::Reads);
+    let history = run(&plan.into(), 1, &RunOptions::default()).history;
     let remove: fn(&str) -> Option<String> = |_| None;
     let hide_caller: fn(&str) -> Option<String> = |line| {
         let mut record: serde_json::Value = serde_json::from_str(line).unwrap();
@@ -262,32 +262,39 @@ fn each_member_must_record_a_v2_change_with_its_caller() {
 
 #[test]
 fn cell_whose_history_lacks_its_situation_is_undecided() {
-    let without_faults: fn(&mut Plan) =
-        |plan| plan.faults[0].when.at_ms = toml::Value::from(60_000).try_into().unwrap();
-    let without_holds: fn(&mut Plan) = |plan| plan.race.holds.clear();
-    let without_access: fn(&mut Plan) = |plan| drop(plan.setup.remove(4));
+    let without_faults: fn(&mut Plan) = |plan| {
+        let never = toml::Value::from(60_000).try_into().unwrap();
+        plan.faults.iter_mut().for_each(|it| it.when.at_ms = never);
+    };
+    let healed_early: fn(&mut Plan) = |plan| {
+        let heal = plan
+            .faults
+            .iter_mut()
+            .find(|it| it.when.wait_for.as_deref() == Some("arrived"));
+        heal.unwrap().when.wait_for = Some("change".to_owned());
+    };
+    let without_holds: fn(&mut Plan) = |plan| plan.race.holds.retain(|it| it.step != "call-get");
+    let without_access: fn(&mut Plan) = |plan| {
+        let is_grant = |op: &Op| matches!(op, Op::GrantRole { user, role } if user == "alice" && role == "app");
+        plan.setup.retain(|it| !is_grant(&it.op));
+    };
     for (name, edit, gap) in [
-        (
-            "lagging--after",
-            without_faults,
-            "was not in the state lagging",
-        ),
+        ("lagging--after", without_faults, "not in the state lagging"),
+        ("lagging--after", healed_early, "not in the state lagging"),
+        ("deposed--after", healed_early, "not in the state deposed"),
         (
             "restarted--held",
             without_faults,
-            "was not in the state restarted",
+            "not in the state restarted",
         ),
         (
             "caught-up--after",
             without_faults,
-            "was not in the state caught-up",
+            "not in the state caught-up",
         ),
-        ("cut-off--held", without_holds, "the call was not held"),
-        (
-            "leader--after",
-            without_access,
-            "the step put a/k was refused",
-        ),
+        ("lossy--after", without_faults, "not in the state lossy"),
+        ("follower--held", without_holds, "get was not held"),
+        ("leader--after", without_access, "was refused"),
     ] {
         let name = format!("put--user-deleted--{name}--simple--grpc--unbounded");
         let mut plan = Cell::named(&name).unwrap().plan();
@@ -301,6 +308,21 @@ fn cell_whose_history_lacks_its_situation_is_undecided() {
 }
 
 #[test]
+fn cell_whose_change_changes_nothing_is_undecided() {
+    let cell = Cell::named("put--role-revoked--leader--after--simple--grpc--default");
+    let mut plan = cell.unwrap().plan();
+    let grant =
+        "do='grant-permission'\nrole='app2'\ngrant={kind='readwrite',key='a/',range_end='a0'}";
+    plan.setup
+        .insert(plan.setup.len() - 1, toml::from_str(grant).unwrap());
+    let verdict = run(&plan.into(), 1, &RunOptions::default()).verdict;
+    assert!(
+        verdict.sentence.contains("same way before and after"),
+        "{verdict}"
+    );
+}
+
+#[test]
 fn each_phase_finds_a_planted_bug() {
     for (name, bug) in [
         ("put--role-revoked--lagging--after", "stale-member-check/a"),
@@ -308,6 +330,15 @@ fn each_phase_finds_a_planted_bug() {
         (
             "login--new-password--follower--held",
             "authn-changepw-toctou/a",
+        ),
+        (
+            "login--new-password--leader--held",
+            "authn-changepw-toctou/c",
+        ),
+        ("get--role-deleted--leader--after", "range-merge-edges/d"),
+        (
+            "get--role-recreated--leader--after",
+            "role-delete-keeps-membership",
         ),
         (
             "watch--role-revoked--leader--open",

@@ -7,6 +7,7 @@ use gatehouse_judge::{Effort, calls, judge};
 use gatehouse_sim::matrix::{Cell, Credential, Phase, Staleness, State};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{CellAnswer, RunOptions, run};
+use std::collections::BTreeMap;
 
 /// A row of the table: its first words, the cells in which it lets access last, and cells in which access must last.
 type Row = (&'static str, fn(&Cell) -> bool, &'static [&'static str]);
@@ -15,7 +16,7 @@ type Row = (&'static str, fn(&Cell) -> bool, &'static [&'static str]);
 const ROWS: [Row; 14] = [
     ("a write, a linearizable read", |_| false, &[]),
     ("lease, lock, election", |_| false, &[]),
-    ("a serializable read, a new watch", |it| is_new(it) && reads_keys(it) && is_stale(it, &[State::Lagging]), &[
+    ("a serializable read, a new watch", |it| is_new(it) && reads_keys(it) && is_stale(it, &[State::Lagging, State::Distant, State::Deposed]), &[
         "serializable-get--role-revoked--lagging--after--simple", "serializable-txn--role-revoked--lagging--after--jwt",
         "serializable-range-stream--role-revoked--lagging--after--simple",
     ]),
@@ -28,8 +29,8 @@ const ROWS: [Row; 14] = [
     ("a watch with `--watch-auth=create`", |_| false, &["defragment--role-revoked--leader--held--simple", "move-leader--role-revoked--leader--held--simple"]),
     ("a simple token that nobody uses", |_| false, &[]),
     ("a JWT that expires", |_| false, &["put--key-removed--leader--held--jwt"]),
-    ("a running call whose token expires", |it| it.change.name == "token-expired" && !is_new(it) && it.credential != Credential::ProviderToken, &[
-        "watch--token-expired--leader--open--jwt", "lock--token-expired--follower--open--simple",
+    ("a running call whose token expires", |it| it.change.name.starts_with("token-") && !is_new(it) && it.credential != Credential::ProviderToken, &[
+        "watch--token-expired--leader--open--jwt", "lock--token-expired--follower--open--simple", "snapshot--token-evicted--leader--open--simple",
     ]),
     ("a token that its [identity provider]", |_| false, &["put--new-password--leader--after--provider"]),
     ("a client certificate that expires", |_| false, &["put--new-password--leader--after--certificate"]),
@@ -62,11 +63,12 @@ fn reads_keys(cell: &Cell) -> bool {
         || (cell.call.name, cell.change.name) == ("snapshot", "auth-enabled")
 }
 
-/// The states in which a member can lack the change. Only a lagging one has had a quorum within the last second.
-const BEHIND: [State; 4] = [
+/// The states in which a member can lack the change. Only the first three can have had a quorum within the last second.
+const BEHIND: [State; 5] = [
     State::Lagging,
-    State::CutOff,
+    State::Distant,
     State::Deposed,
+    State::CutOff,
     State::Restarted,
 ];
 
@@ -105,18 +107,23 @@ fn lasting_rows() -> Vec<Row> {
     rows.map(|(row, _)| row).collect()
 }
 
-fn answer(cell: &Cell) -> Option<CellAnswer> {
+fn answers(cell: &Cell) -> Vec<(Cell, CellAnswer)> {
     let options = RunOptions {
         brief: true,
         ..RunOptions::default()
     };
-    run(&cell.plan().into(), 1, &options).notes.cell_answer
+    run(&cell.plan().into(), 1, &options).notes.cell_answers
+}
+
+fn answer(cell: &Cell) -> Option<CellAnswer> {
+    answers(cell).first().map(|it| it.1)
 }
 
 /// Returns the cell in which the same call begins after the change, at the leader.
 fn control(cell: &Cell) -> Cell {
     let mut control = *cell;
     (control.state, control.phase) = (State::Leader, Phase::After);
+    control.staleness = Staleness::Default;
     let name = control.name().replace("second-watch", "watch");
     Cell::named(&name).unwrap()
 }
@@ -124,12 +131,29 @@ fn control(cell: &Cell) -> Cell {
 /// Returns those of the `allowed` cells in which access has outlasted a change, although no row says so.
 pub(super) fn unexcused(allowed: &[Cell]) -> Vec<String> {
     let rows = lasting_rows();
+    let mut controls = BTreeMap::new();
     let cells = allowed.iter().filter(|cell| {
         // The table does not concern a single request that began before the change.
-        !cell.change.is_gain
-            && cell.phase != Phase::Held
-            && !rows.iter().any(|(_, describes, _)| describes(cell))
-            && answer(&control(cell)) != Some(CellAnswer::Allowed)
+        let is_concerned =
+            !cell.change.is_gain && !cell.change.is_undone && cell.phase != Phase::Held;
+        let is_control = is_new(cell) && matches!(cell.state, State::Leader | State::Follower);
+        let needs_credential = !["auth-status", "login"].contains(&cell.call.name);
+        if !is_concerned || is_control || !needs_credential || rows.iter().any(|row| row.1(cell)) {
+            return false;
+        }
+        let control = control(cell);
+        // A forced cluster has no leader that has seen the change happen.
+        if control.why_impossible().is_some() {
+            return cell.affects_credential();
+        }
+        if !controls.contains_key(&control.name()) {
+            controls.extend(
+                answers(&control)
+                    .into_iter()
+                    .map(|(it, answer)| (it.name(), answer)),
+            );
+        }
+        controls.get(&control.name()) != Some(&CellAnswer::Allowed)
     });
     cells.map(Cell::name).collect()
 }
@@ -151,7 +175,7 @@ fn each_access_that_a_row_lets_last_does_last() {
 fn member_that_is_cut_off_serves_keys_to_a_revoked_caller_only_without_a_bound() {
     for name in [
         "serializable-get--user-deleted--cut-off",
-        "serializable-txn--role-revoked--deposed",
+        "serializable-txn--role-revoked--cut-off",
         "serializable-range-stream--role-revoked--cut-off",
         "watch--role-revoked--cut-off",
         "snapshot--auth-enabled--cut-off",
@@ -172,7 +196,21 @@ fn member_that_stays_cut_off_sends_further_chunks_only_without_a_bound() {
             let mut plan = Cell::named(&name).unwrap().plan();
             // The last fault would heal the partition.
             plan.faults.pop();
-            plan.clients[1].steps.last_mut().unwrap().when.timeout_ms = Some(20_000);
+            for hold in plan
+                .race
+                .holds
+                .iter_mut()
+                .filter(|it| it.until == "visible")
+            {
+                hold.until = "done".to_owned();
+            }
+            // Nothing after the calls concerns this test.
+            let last = plan.labelled("arrived").unwrap().position;
+            plan.clients[1].steps.truncate(last + 1);
+            plan.clients.truncate(2);
+            plan.clients[0]
+                .steps
+                .retain(|it| !it.op.is_get() || it.when.label.as_deref() == Some("begin"));
             outcome(plan, None)
         });
         let expected = [CellAnswer::Unavailable, CellAnswer::Allowed].map(|it| (it, None));
@@ -214,34 +252,32 @@ fn deposed_leader_tells_a_revoked_user_nothing_about_a_learner() {
     assert_eq!(answer(&cell.unwrap()), Some(CellAnswer::Denied));
 }
 
-/// Returns the plan of a cell in which the caller has `role`, and the position of the step `change`.
-fn plan_with_role(name: &str, role: &str) -> (Plan, usize) {
+/// Returns the plan of a cell in which the caller takes backups with `role`.
+fn plan_with_role(name: &str, role: &str) -> Plan {
     let cell = Cell::named(&format!("{name}--grpc--default")).unwrap();
     let mut plan = cell.plan();
     let steps = plan.setup.iter_mut().chain(&mut plan.clients[0].steps);
     for step in steps {
         if let Op::GrantRole { role: own, .. } | Op::RevokeRole { role: own, .. } = &mut step.op {
-            *own = if &**own == "root" {
-                own.clone()
-            } else {
+            *own = if &**own == "gatehouse:backup" {
                 role.into()
+            } else {
+                own.clone()
             };
         }
     }
-    let mut steps = plan.clients[0].steps.iter();
-    let change = steps.position(|it| it.when.label.as_deref() == Some("change"));
-    (plan, change.unwrap())
+    plan
 }
 
-/// Runs the edited plan of a cell, and returns the answer to alice's last call and the violated property.
+/// Runs the edited plan of a cell, and returns the answer to the call and the violated property.
 fn outcome(plan: Plan, bug: Option<Bug>) -> (CellAnswer, Option<String>) {
     let options = RunOptions {
         bug,
         ..RunOptions::default()
     };
-    let run = run(&plan.into(), 1, &options);
-    let call = (calls::read(&run.history).into_values()).rfind(|it| it.client == "alice");
-    let answer = match call.unwrap().outcome.unwrap() {
+    let run = run(&plan.clone().into(), 1, &options);
+    let call = calls::read(&run.history)[&run.notes.call_of(&plan, "call").unwrap()];
+    let answer = match call.outcome.unwrap() {
         Outcome::Ok(_) => CellAnswer::Allowed,
         Outcome::Refused { code, .. } if code != "Unavailable" => CellAnswer::Denied,
         Outcome::Refused { code, .. } | Outcome::Unknown { code, .. } => {
@@ -275,10 +311,8 @@ fn revocation_ends_an_open_call_even_if_it_is_undone() {
         ("lock", "app", "lagging", Denied, None),
         ("lock", "app", "caught-up", Unavailable, None),
     ] {
-        let name = format!("{call}--role-revoked--{state}--open--simple");
-        let (mut plan, change) = plan_with_role(&name, role);
-        let grant = toml::from_str(&format!("do='grant-role'\nuser='alice'\nrole='{role}'"));
-        plan.clients[0].steps.insert(change + 1, grant.unwrap());
+        let name = format!("{call}--role-regranted--{state}--open--simple");
+        let plan = plan_with_role(&name, role);
         assert_eq!(outcome(plan.clone(), None), (expected, None), "{name}");
         if let bug @ Some(_) = bug.and_then(built) {
             assert_eq!(outcome(plan, bug).1.as_deref(), Some("P13"), "{name}");
@@ -294,7 +328,8 @@ fn backup_of_an_administrator_ends_with_its_credential() {
         ("token-expired", "provider", "key-rotation/f"),
     ] {
         let name = format!("snapshot--{change}--leader--open--{credential}");
-        let (mut plan, change) = plan_with_role(&name, "root");
+        let mut plan = plan_with_role(&name, "root");
+        let change = plan.labelled("change").unwrap().position;
         // The checker gives a member over a second to notice an expiry.
         let wait = toml::from_str("do='auth-status'\nanonymous=true\nafter_ms=1000");
         plan.clients[0].steps.insert(change + 1, wait.unwrap());

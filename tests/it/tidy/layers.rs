@@ -180,7 +180,7 @@ const CLIENTS: &ModuleLayerTable = &[
     ("calls", &["plan", "environment", "token"]),
     ("client", &["calls", "rng", "plan", "environment", "token"]),
     ("fuzz", &["rng", "plan", "plural"]),
-    ("matrix", &["rng", "plan"]),
+    ("matrix", &["fuzz", "rng", "plan"]),
     ("reduce", &["plan"]),
 ];
 

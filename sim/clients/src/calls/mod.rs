@@ -52,7 +52,7 @@ use gatehouse::pb::v3lockpb::lock_client::LockClient;
 use gatehouse::platform::{Channel, is_unsent};
 use gatehouse_judge::record::{HistoryEventKind, Op, Outcome, Reply};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
 use tonic::{Code, Request, Status};
@@ -90,8 +90,8 @@ pub struct RecordingClient {
     environment: Arc<dyn ClientEnvironment>,
     /// The CN of the client's certificate.
     certificate: Option<String>,
-    channels: BTreeMap<u64, Channel>,
-    election_revisions: ElectionLeaderKeyCreateRevisions,
+    channels: Arc<Mutex<BTreeMap<u64, Channel>>>,
+    election_revisions: Arc<Mutex<ElectionLeaderKeyCreateRevisions>>,
     /// Highest number of calls that this client has had in flight at once.
     ///
     /// The history records each concurrent call under its own client name (`a`, `a#2` and so on). This is therefore
@@ -129,8 +129,8 @@ impl RecordingClient {
             name,
             environment: Arc::clone(environment),
             certificate: certificate.map(ToOwned::to_owned),
-            channels: BTreeMap::new(),
-            election_revisions: ElectionLeaderKeyCreateRevisions::default(),
+            channels: Arc::default(),
+            election_revisions: Arc::default(),
             max_concurrent_calls: 1,
             unread: Duration::ZERO,
             keeps_stream: false,
@@ -169,7 +169,7 @@ impl RecordingClient {
         transport: CallTransport,
         call: CallParams<'_>,
     ) -> CompletedCall {
-        let op = self.election_revisions.fill_in_revision(call.op);
+        let op = lock(&self.election_revisions).fill_in_revision(call.op);
         let call = CallParams { op: &op, ..call };
         let token = call.token.map(|token| token.login);
         let number = self
@@ -192,7 +192,7 @@ impl RecordingClient {
             }
         };
         match &result {
-            Ok((reply, _)) => self.election_revisions.record_campaign(&op, reply),
+            Ok((reply, _)) => lock(&self.election_revisions).record_campaign(&op, reply),
             Err(status) => self.disconnect_on_timeout(call.member, status),
         }
         self.record_end(number, call, result)
@@ -271,14 +271,17 @@ impl RecordingClient {
                 .connect(member, self.certificate.as_deref())
                 .named(&self.name)
         };
-        self.channels.entry(member).or_insert_with(connect).clone()
+        lock(&self.channels)
+            .entry(member)
+            .or_insert_with(connect)
+            .clone()
     }
 
     /// Drops the connection to `member` if `status` is a timeout, because the connection may be dead. The next call
     /// opens a new one.
     fn disconnect_on_timeout(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
-            self.channels.remove(&member);
+            lock(&self.channels).remove(&member);
             (self.kept_stream, self.kept_watch_stream) = (None, None);
         }
     }
@@ -436,4 +439,9 @@ async fn await_with_timeout<R>(
     result
         .unwrap_or_else(|_| timed_out())
         .map(tonic::Response::into_inner)
+}
+
+/// Locks what a client shares with its [lanes](RecordingClient::lane).
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,6 +9,7 @@ use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::calls::notes;
 use gatehouse_judge::record::{Op, Reply};
+use std::sync::Arc;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
@@ -50,6 +51,21 @@ impl RecordingClient {
             .into_iter()
             .map(|(finished, _)| finished)
             .collect()
+    }
+
+    /// Returns a client for the concurrent call at the position `lane`. It uses the connections of this one.
+    pub(crate) fn lane(&mut self, lane: u64) -> RecordingClient {
+        // Each earlier name needs its certificate too.
+        for earlier in self.max_concurrent_calls + 1..lane {
+            self.concurrent_call_client_name(earlier);
+        }
+        let name = self.concurrent_call_client_name(lane);
+        RecordingClient {
+            certificate: self.certificate.clone(),
+            channels: Arc::clone(&self.channels),
+            election_revisions: Arc::clone(&self.election_revisions),
+            ..RecordingClient::new(&self.environment, name, None)
+        }
     }
 
     /// Returns the client name under which the history records one of several concurrent calls. `lane` is the call's

@@ -1,21 +1,25 @@
 //! Runs the clients of a plan. Each client runs its steps in order, with one call in flight unless a step sets
-//! `in_flight`.
+//! `in_flight` or `concurrent`.
 //!
 //! A client without `retry` never resends a call. After a lost response, a hidden retry could execute the call twice,
 //! and the checker would not know.
 
+mod batch;
 mod forgery;
 mod resume;
 mod retry;
 mod revisions;
+mod setup;
+
+pub use setup::{SetupFailure, set_up};
 
 use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
-use crate::environment::{ClientEnvironment, FinishedStep};
-use crate::plan::{DEFAULT_SESSION, MemberRole, MemberSelector, PlanStep, TIMEOUT_MS};
+use crate::environment::ClientEnvironment;
+use crate::plan::{DEFAULT_SESSION, MemberSelector, PlanStep, TIMEOUT_MS, batches};
 use crate::rng::{Rng, RngPurpose};
 use crate::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome};
-use gatehouse_judge::{Refusal, words};
+use gatehouse_judge::words;
 use retry::{RetryDecision, retry_decision};
 use revisions::{SeenRevisions, with_revision};
 use std::collections::BTreeMap;
@@ -31,7 +35,7 @@ const ATTEMPTS_MAX: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A client's login session: the current token, and the login request with which to get a new token.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct LoginSession {
     token: Option<ClientToken>,
     /// The token from the session's last successful login. It differs from `token` after a step has forged a token.
@@ -79,34 +83,38 @@ pub async fn run(
 ) {
     let plan = Arc::clone(environment.plan());
     let (index, planned) = (planned, &plan.clients[planned]);
+    let caller = RecordingClient::new(&environment, name, planned.certificate.as_deref());
     let mut client = ClientRunner {
-        caller: RecordingClient::new(&environment, name, planned.certificate.as_deref()),
         members: planned.member.clone(),
         retry: planned.retry,
-        turn: 0,
-        next_member: None,
-        rng: Rng::new(environment.seed(), RngPurpose::Client(number)),
-        sessions: BTreeMap::new(),
-        resume_at: None,
-        revisions: SeenRevisions::default(),
-        copies: BTreeMap::new(),
-        environment,
+        ..ClientRunner::new(environment, caller, number)
     };
-    for (position, step) in planned.steps.iter().enumerate() {
-        for _ in 0..step.times() {
-            let call = client.step(step).await;
-            client.environment.note_step(FinishedStep {
-                client: index,
-                step: position,
-                call,
-            });
-        }
+    let mut position = 0;
+    for batch in batches(&planned.steps) {
+        client.run_batch(batch, index, position).await;
+        position += batch.len();
     }
 }
 
 impl ClientRunner {
-    /// Runs `step` once, and returns the number of its last call, if it made one.
-    async fn step(&mut self, step: &PlanStep) -> Option<u64> {
+    fn new(environment: Arc<dyn ClientEnvironment>, caller: RecordingClient, number: u64) -> Self {
+        ClientRunner {
+            caller,
+            members: MemberSelector::default(),
+            retry: false,
+            turn: 0,
+            next_member: None,
+            rng: Rng::new(environment.seed(), RngPurpose::Client(number)),
+            sessions: BTreeMap::new(),
+            resume_at: None,
+            revisions: SeenRevisions::default(),
+            copies: BTreeMap::new(),
+            environment,
+        }
+    }
+
+    /// Waits until `step` is due, and returns the token that it borrows. Fails with the reason if it must be skipped.
+    async fn wait(&mut self, step: &PlanStep) -> Result<Option<ClientToken>, &'static str> {
         let environment = Arc::clone(&self.environment);
         let (labels, when) = (environment.labels(), &step.when);
         let holds = environment.holds().zip(when.label.as_deref());
@@ -122,7 +130,7 @@ impl ClientRunner {
         let borrowed = match &when.use_token_of {
             Some(label) => match labels.wait_returned(label).await {
                 Some(token) => Some(token),
-                None => return self.skip(step, "its login returned no token"),
+                None => return Err("its login returned no token"),
             },
             None => None,
         };
@@ -140,18 +148,26 @@ impl ClientRunner {
         | Op::MoveLeader { to: member } = &step.op
             && environment.id_of(*member).is_none()
         {
-            return self.skip(step, "that member has not been added, and has no ID");
+            return Err("that member has not been added, and has no ID");
         }
+        Ok(borrowed)
+    }
+
+    /// Sends a step that is due, and returns the number of its last call.
+    async fn send(&mut self, step: &PlanStep, borrowed: Option<ClientToken>) -> u64 {
+        let environment = Arc::clone(&self.environment);
+        let (labels, when) = (environment.labels(), &step.when);
+        let holds = environment.holds().zip(when.label.as_deref());
         if let Some((holds, label)) = holds {
             self.next_member = holds.before_sending(label).await;
         }
         labels.sent(when.label.as_ref());
         let completed = self.perform(step, borrowed).await;
         labels.returned(when.label.as_ref(), completed.token);
-        Some(completed.number)
+        completed.number
     }
 
-    fn skip(&self, step: &PlanStep, reason: &str) -> Option<u64> {
+    fn skip(&self, step: &PlanStep, reason: &str) {
         let (client, op) = (self.caller.name(), words::describe_op(&step.op));
         self.environment
             .note_skipped(format!("{op} of client \"{client}\", because {reason}"));
@@ -161,7 +177,6 @@ impl ClientRunner {
         self.environment
             .labels()
             .returned(step.when.label.as_ref(), None);
-        None
     }
 
     /// Makes the call that `step` describes, and retries the call if the client has `retry` set. `borrowed` is a token
@@ -314,100 +329,4 @@ fn relogin_step(step: &PlanStep, login: Op) -> PlanStep {
     relogin.when.member.clone_from(&step.when.member);
     relogin.when.timeout_ms = step.when.timeout_ms;
     relogin
-}
-
-/// The reason why a plan's set-up did not finish.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SetupFailure {
-    /// A step was rejected, which indicates a mistake in the plan or a bug in the server.
-    Refused(String),
-    /// The cluster did not elect a leader or complete a step in time.
-    Stuck(String),
-}
-
-/// Timeout for all set-up steps of a plan together. No fault is injected during the set-up, so a healthy cluster needs
-/// only one leader election and a few round trips. A slow plan and injected delays extend it.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Runs the plan's set-up steps in order, retrying each until it succeeds.
-///
-/// # Errors
-/// Returns an error if a step is rejected or the set-up times out.
-pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), SetupFailure> {
-    let plan = Arc::clone(environment.plan());
-    let start = tokio::time::Instant::now();
-    let limits = plan.time_limits();
-    let planned =
-        Duration::from_millis(limits.recovery_ms + plan.setup.len() as u64 * limits.response_ms);
-    let is_overdue = || start.elapsed() > SETUP_TIMEOUT.max(planned) + environment.injected_delay();
-    let is_final = |code: &str| !matches!(code, "Unavailable" | "DeadlineExceeded");
-    while !environment.has_leader() {
-        if is_overdue() {
-            return Err(SetupFailure::Stuck("no leader was elected".to_owned()));
-        }
-        sleep(Duration::from_millis(10)).await;
-    }
-    let mut client = ClientRunner {
-        caller: RecordingClient::new(&environment, "setup", None),
-        members: MemberSelector::default(),
-        retry: false,
-        turn: 0,
-        next_member: None,
-        rng: Rng::new(environment.seed(), RngPurpose::Client(0)),
-        sessions: BTreeMap::new(),
-        resume_at: None,
-        revisions: SeenRevisions::default(),
-        copies: BTreeMap::new(),
-        environment: Arc::clone(&environment),
-    };
-    for step in &plan.setup {
-        let (mut step, mut maybe_done) = (step.clone(), false);
-        loop {
-            let delayed = environment.injected_delay();
-            let completed = client.attempt(&step, None).await;
-            match &completed.outcome {
-                Outcome::Ok(_) => {
-                    environment
-                        .labels()
-                        .returned(step.when.label.as_ref(), completed.token.clone());
-                    break;
-                }
-                // The leader has changed since the client chose it.
-                Outcome::Refused { message, .. }
-                    if step.when.member == Some(MemberSelector::Named(MemberRole::Leader))
-                        && Refusal::from_message(message) == Some(Refusal::NotLeader) => {}
-                // An earlier attempt with an unknown outcome took effect, so the retry is rejected as a duplicate.
-                Outcome::Refused { code, .. } if is_final(code) && maybe_done => {
-                    environment
-                        .labels()
-                        .returned(step.when.label.as_ref(), None);
-                    break;
-                }
-                Outcome::Refused { code, message } if is_final(code) => {
-                    let refusal = format!(
-                        "call {}: set-up step \"{}\" was refused: {message}",
-                        completed.number,
-                        words::describe_op(&step.op)
-                    );
-                    return Err(SetupFailure::Refused(refusal));
-                }
-                outcome => {
-                    maybe_done |= matches!(outcome, Outcome::Unknown { .. });
-                    // The step's own timeout may be too short for the plan's network, disks and windows.
-                    let timeout_ms = step.when.timeout_ms.unwrap_or(TIMEOUT_MS);
-                    let delayed = environment.injected_delay().saturating_sub(delayed);
-                    let delayed_ms = u64::try_from(delayed.as_millis()).unwrap_or(0);
-                    step.when.timeout_ms = Some(timeout_ms.max(limits.response_ms) + delayed_ms);
-                }
-            }
-            if is_overdue() {
-                return Err(SetupFailure::Stuck(format!(
-                    "set-up step \"{}\" did not succeed before the timeout",
-                    words::describe_op(&step.op)
-                )));
-            }
-            sleep(RETRY_PAUSE).await;
-        }
-    }
-    Ok(())
 }

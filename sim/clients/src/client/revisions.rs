@@ -4,7 +4,7 @@ use crate::plan::RelativeRevision;
 use gatehouse_judge::record::{Op, Outcome, WatchRequest};
 
 /// The revisions to which a [`RelativeRevision`] refers.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct SeenRevisions {
     latest: i64,
     compacted: i64,
@@ -19,6 +19,11 @@ impl SeenRevisions {
         {
             self.compacted = *revision;
         }
+    }
+
+    pub(super) fn merge(&mut self, other: &SeenRevisions) {
+        self.latest = self.latest.max(other.latest);
+        self.compacted = self.compacted.max(other.compacted);
     }
 
     pub(super) fn resolve(&self, relative: RelativeRevision) -> i64 {

@@ -41,7 +41,7 @@ pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart)
 }
 
 /// Returns a plan for `seed` without steps or faults.
-pub(super) fn empty_plan(
+pub(crate) fn empty_plan(
     profile: FuzzProfile,
     seed: u64,
     cluster: ClusterSpec,
@@ -79,7 +79,7 @@ pub(super) fn empty_plan(
 /// Virtual time after which a run counts as stuck, in milliseconds. It is many times the duration of the slowest plan.
 const LIMIT_MS: u64 = 300_000;
 
-pub(super) fn liveness() -> LivenessCheck {
+pub(crate) fn liveness() -> LivenessCheck {
     LivenessCheck {
         user: "root".to_owned(),
         password: "root-1".to_owned(),

@@ -87,9 +87,6 @@ pub fn gatehouse_only_parts(plan: &Plan) -> Vec<String> {
 
 /// Names the parts of `plan` that run only on etcd.
 pub fn etcd_only_parts(plan: &Plan) -> Vec<&'static str> {
-    let has_unread_watch = plan
-        .located_steps()
-        .any(|(_, step)| step.when.unread_ms.is_some());
     let is_initial = |machine: u64| machine <= plan.cluster.members;
     let returns =
         plan.located_steps()
@@ -100,7 +97,6 @@ pub fn etcd_only_parts(plan: &Plan) -> Vec<&'static str> {
     let parts = [
         (!plan.stalls.is_empty()).then_some("[[stall]]"),
         (!plan.etcd.is_empty()).then_some("[etcd]"),
-        has_unread_watch.then_some("unread_ms"),
         returns.then_some("an initial member that joins again"),
     ];
     parts.into_iter().flatten().collect()

@@ -8,8 +8,8 @@ use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
-    access_sweep, auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers,
-    revisions, revocations, running_backups, stale_reads, sweeps, token_lifetime, tokens, watches,
+    access_sweep, auth, jwt, keys, leases, locks, look_alikes, maintenance, pollers, revisions,
+    stale_reads, sweeps, token_lifetime, tokens, watches,
 };
 use crate::plan::{ClusterSpec, NetworkSpec, Plan, RandomRange};
 use crate::rng::Rng;
@@ -27,8 +27,6 @@ pub(super) enum FeatureUnderTest {
     Tokens,
     Maintenance,
     KeepAlives,
-    MaintenanceRoles,
-    RunningBackups,
     Administration,
     TokenLifetime,
     AccessSweep,
@@ -38,7 +36,7 @@ pub(super) enum FeatureUnderTest {
     SlowWatcher,
     ReadsAfterWrites,
     WritesAfterRevocations,
-    Revocations,
+    LookAlikes,
 }
 
 /// Probability that a focused plan (a short generated test plan with one workload) uses JWTs instead of simple tokens.
@@ -108,15 +106,13 @@ pub(super) fn combine(
         FeatureUnderTest::Tokens => tokens::add_focused(&mut builder, rng),
         FeatureUnderTest::Maintenance => maintenance::add_focused(&mut builder, rng),
         FeatureUnderTest::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
-        FeatureUnderTest::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
-        FeatureUnderTest::RunningBackups => running_backups::add_focused(&mut builder, rng),
         FeatureUnderTest::Administration => auth::administration::add_focused(&mut builder, rng),
         FeatureUnderTest::TokenLifetime => token_lifetime::add_focused(&mut builder, rng),
         FeatureUnderTest::AccessSweep => access_sweep::add_focused(&mut builder, rng),
         FeatureUnderTest::WatchSweep => sweeps::add_watches(&mut builder, rng),
         FeatureUnderTest::LeaseSweep => sweeps::add_leases(&mut builder, rng),
         FeatureUnderTest::Revisions => revisions::add_focused(&mut builder, rng),
-        FeatureUnderTest::Revocations => revocations::add_focused(&mut builder, rng),
+        FeatureUnderTest::LookAlikes => look_alikes::add_focused(&mut builder, rng),
         FeatureUnderTest::SlowWatcher => revisions::add_slow_watcher(&mut builder, rng),
         FeatureUnderTest::ReadsAfterWrites => {
             stale_reads::add_reads_after_writes(&mut builder, rng)
@@ -132,7 +128,6 @@ fn nemesis_for(topic: FeatureUnderTest, profile: FuzzProfile, rng: &mut Rng) -> 
     match topic {
         // This workload needs a single member.
         FeatureUnderTest::Maintenance => rng.one_of(&[Nemesis::None, Nemesis::Restarts]),
-        FeatureUnderTest::Revocations => Nemesis::Healthy,
         // This workload schedules its own faults, relative to the lifetime of its tokens.
         FeatureUnderTest::TokenLifetime => Nemesis::None,
         // This workload adds one early fault, so that the deadlines apply afterwards.
@@ -140,8 +135,6 @@ fn nemesis_for(topic: FeatureUnderTest, profile: FuzzProfile, rng: &mut Rng) -> 
         FeatureUnderTest::AccessSweep | FeatureUnderTest::WatchSweep if rng.chance(0.6) => {
             Nemesis::None
         }
-        // A backup must end on time only while the cluster is stable.
-        FeatureUnderTest::RunningBackups if rng.chance(0.7) => Nemesis::None,
         FeatureUnderTest::KeepAlives => {
             rng.one_of(&[Nemesis::None, Nemesis::None, Nemesis::Elections])
         }
@@ -152,7 +145,7 @@ fn nemesis_for(topic: FeatureUnderTest, profile: FuzzProfile, rng: &mut Rng) -> 
         FeatureUnderTest::Watches if rng.chance(0.25) => Nemesis::Snapshot,
         // Only a lagging member can check a call's permissions without having applied a revocation that has already
         // returned.
-        FeatureUnderTest::MaintenanceRoles if rng.chance(0.3) => Nemesis::Lag,
+        FeatureUnderTest::LookAlikes if rng.chance(0.3) => Nemesis::Lag,
         FeatureUnderTest::Keys
         | FeatureUnderTest::Auth
         | FeatureUnderTest::Leases

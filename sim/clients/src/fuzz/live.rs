@@ -61,6 +61,7 @@ pub fn omitted_on_cluster(plan: &Plan, cluster_use: SharedOrDisposableCluster) -
                 ),
                 (step.when.expect.is_some(), "`expect` of "),
                 (step.when.in_flight.is_some(), "`in_flight` of "),
+                (step.when.concurrent, "`concurrent` of "),
                 (step.when.json, "`json` of "),
             ],
         };
@@ -184,6 +185,7 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
 pub(super) fn adapt_step(step: &mut PlanStep, is_supported: &impl Fn(&PlanStep) -> bool) -> bool {
     step.when.expect = None;
     (step.when.in_flight, step.when.json, step.when.keep_stream) = (None, false, false);
+    step.when.concurrent = false;
     // A relative revision can lie before the plan's first one.
     step.when.at_revision.is_none()
         && (is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none())

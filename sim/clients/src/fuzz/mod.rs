@@ -9,7 +9,7 @@
 //! rarely reach: `focused` combines one of the `topics` with one fault scenario. The profiles `v2`, `mirror` and `greedy`
 //! have generators of their own.
 
-mod base;
+pub(crate) mod base;
 mod calls;
 mod calm_period;
 mod choices;
@@ -27,16 +27,17 @@ mod initial_state;
 mod live;
 mod live_plans;
 mod mirror;
-mod ops;
+pub(crate) mod ops;
 mod profile;
 mod recovery;
-mod steps;
+pub(crate) mod steps;
 mod swarm;
 mod table;
 mod target;
 mod topics;
 mod transports;
 mod tuning;
+pub(crate) mod twins;
 mod v2;
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ const PROFILES: [FuzzProfile; 4] = [
 
 /// Each workload with its weight in each of the [`PROFILES`], and what it needs of its target.
 #[rustfmt::skip]
-const TABLE: [(Workload, [u64; 4], Option<Feature>); 22] = [
+const TABLE: [(Workload, [u64; 4], Option<Feature>); 20] = [
     (Swarm,                              [130, 150, 100, 130], None),
     (Storage,                            [  5,   0,   8,   0], Some(Simulation)),
     // With stalls, these plans reach far more.
@@ -54,9 +54,7 @@ const TABLE: [(Workload, [u64; 4], Option<Feature>); 22] = [
     (Focused(Topic::AccessSweep),        [  2,   4,   2,   4], Some(Simulation)),
     (Focused(Topic::WatchSweep),         [  1,   0,   1,   0], Some(Simulation)),
     (Focused(Topic::LeaseSweep),         [  2,   1,   1,   0], Some(Simulation)),
-    (Focused(Topic::Revocations),        [  4,   8,   4,   6], Some(Extensions)),
-    (Focused(Topic::MaintenanceRoles),   [  3,   6,   6,   4], Some(Extensions)),
-    (Focused(Topic::RunningBackups),     [  1,   3,   2,   2], Some(Extensions)),
+    (Focused(Topic::LookAlikes),         [  8,  17,  12,  12], Some(Extensions)),
 ];
 
 /// Returns the workload of `seed`. `profile` is one of [`PROFILES`].

@@ -22,7 +22,12 @@ pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {
             }
             // Concurrent calls are not retried, so leave out the retrying clients, whose calls the plan expects to
             // succeed.
-            if pipelines && !client.retry && step.op.is_data() && rng.chance(0.15) {
+            if pipelines
+                && !client.retry
+                && step.op.is_data()
+                && rng.chance(0.15)
+                && !step.when.concurrent
+            {
                 step.when.in_flight = Some(rng.between(2, 8));
             }
         }
@@ -33,8 +38,9 @@ pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {
 pub(super) fn keep_streams(clients: &mut [ClientSpec], rng: &mut Rng) {
     for client in clients.iter_mut().filter(|_| rng.chance(0.5)) {
         for step in &mut client.steps {
-            step.when.keep_stream =
-                matches!(step.op, Op::LeaseKeepAlive { .. }) && step.when.in_flight.is_none();
+            step.when.keep_stream = matches!(step.op, Op::LeaseKeepAlive { .. })
+                && step.when.in_flight.is_none()
+                && !step.when.concurrent;
         }
     }
 }

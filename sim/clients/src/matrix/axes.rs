@@ -1,81 +1,4 @@
-//! The axes of the matrix other than the call. In a step, `ROLE` stands for the role that the call needs, and
-//! `KIND` for a kind of permission that is not enough for it.
-
-/// A value of the axis *change*.
-#[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Change {
-    /// The name in a cell's name.
-    pub name: &'static str,
-    /// Whether it gives access. All other changes take it away.
-    pub is_gain: bool,
-    /// The credentials that it can concern.
-    pub(super) credentials: &'static [Credential],
-    /// Time that passes before the steps, in milliseconds.
-    pub(super) wait_ms: u64,
-    /// The steps of root, separated by `;`.
-    pub(super) steps: &'static str,
-}
-
-impl Change {
-    /// Whether it changes the caller's roles or their permissions.
-    pub(super) fn is_about_roles(&self) -> bool {
-        self.name.starts_with("role-") || self.name.starts_with("permission-")
-    }
-}
-
-const fn loss(
-    name: &'static str,
-    credentials: &'static [Credential],
-    wait_ms: u64,
-    steps: &'static str,
-) -> Change {
-    Change {
-        name,
-        is_gain: false,
-        credentials,
-        wait_ms,
-        steps,
-    }
-}
-
-const fn gain(
-    name: &'static str,
-    credentials: &'static [Credential],
-    steps: &'static str,
-) -> Change {
-    Change {
-        name,
-        is_gain: true,
-        credentials,
-        wait_ms: 0,
-        steps,
-    }
-}
-
-use Credential::{Jwt, ProviderToken, SimpleToken};
-
-const ANY: &[Credential] = &Credential::ALL;
-pub(super) const ROOT_LOGIN: &str = "do='login',user='root',password='root-1'";
-
-/// All values of the axis. Where only time changes the access, a login of root marks the moment.
-#[rustfmt::skip]
-pub static CHANGES: [Change; 14] = [
-    loss("role-revoked",       ANY, 0, "do='revoke-role',user='alice',role='ROLE'"),
-    loss("permission-revoked", ANY, 0, "do='revoke-permission',role='app',key='a/',range_end='a0'"),
-    loss("permission-reduced", ANY, 0, "do='grant-permission',role='app',grant={kind='KIND',key='a/',range_end='a0'}"),
-    loss("role-deleted",       ANY, 0, "do='role-delete',role='ROLE'"),
-    loss("user-deleted",       ANY, 0, "do='user-delete',user='alice'"),
-    loss("user-recreated",     ANY, 0, "do='user-delete',user='alice';do='user-add',user='alice',password='alice-2';do='grant-role',user='alice',role='ROLE'"),
-    loss("new-password",       ANY, 0, "do='change-password',user='alice',password='alice-2'"),
-    loss("auth-enabled",       ANY, 0, "do='auth-enable'"),
-    loss("auth-off-and-on",    ANY, 0, "do='auth-disable';do='auth-enable',anonymous=true"),
-    loss("token-expired",      &[SimpleToken, Jwt, ProviderToken], 3_200, ROOT_LOGIN),
-    loss("key-removed",        &[Jwt, ProviderToken], 3_200, ROOT_LOGIN),
-    gain("new-token",          &[SimpleToken, Jwt], ""),
-    gain("new-user",           ANY, "do='user-add',user='alice',password='alice-1';do='grant-role',user='alice',role='ROLE'"),
-    gain("role-granted",       ANY, "do='grant-role',user='alice',role='ROLE'"),
-];
+//! The axes of the matrix other than the call and the change.
 
 /// Defines an axis whose values need only a name.
 macro_rules! axis {
@@ -110,14 +33,24 @@ axis! {
         Lagging = "lagging",
         /// A follower that does not hear of the change while the call lasts.
         CutOff = "cut-off",
-        /// The former leader, which was cut off while its successor made the change. Before a new call, it was also paused.
+        /// The former leader, which was paused while its successor made the change, and still believes that it leads.
         Deposed = "deposed",
-        /// A follower that has just restarted.
+        /// A follower that was down during the change, and has just restarted.
         Restarted = "restarted",
         /// A follower that has got the change in a snapshot.
         CaughtUp = "caught-up",
-        /// A member that has just joined.
+        /// A member that has just joined, and has no data yet.
         Joined = "joined",
+        /// A follower that hears of everything late, while calls keep arriving.
+        Distant = "distant",
+        /// A follower whose first messages about the call are lost.
+        Lossy = "lossy",
+        /// A follower of a cluster in which the alarm NOSPACE is raised.
+        NoSpace = "no-space",
+        /// A follower whose watcher has stopped reading, so that its events pile up.
+        Congested = "congested",
+        /// A follower of a cluster that has just been upgraded from an older version.
+        Upgraded = "upgraded",
     }
 }
 

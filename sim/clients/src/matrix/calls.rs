@@ -1,9 +1,21 @@
 //! The calls of the matrix: every RPC, with each variant that a member decides in another way.
 
+use crate::fuzz::ops::{
+    add_role, add_user, change_password, grant_permission, grant_role, login_as, plain_get,
+    plain_txn, plain_watch, revoke_permission, revoke_role, serializable_get,
+};
+use crate::fuzz::twins::APP;
+use crate::plan::HeldAt;
 use gatehouse::state::RpcAuthorisationRequirement;
+use gatehouse::window::ServerDelayPoint;
+use gatehouse_judge::record::{GrantKind, Op, V2Ask};
+use gatehouse_judge::text::Text;
+
+/// The number of a call within its cell: 1 for the warm-up, and 2 for the call itself.
+pub(super) type Round = u8;
 
 /// A value of the axis *call*.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct MatrixCall {
     /// The name in a cell's name.
@@ -11,11 +23,18 @@ pub struct MatrixCall {
     /// The RPC's name in the protocol, or the part of the v2 API.
     pub rpc: &'static str,
     pub(super) kind: Kind,
-    /// The fields of the step. A `#` is 1 in the warm-up, and 2 in the call itself.
-    pub(super) step: &'static str,
-    /// The steps that root makes first, separated by `;`. Those with a `#` are made for both numbers.
-    pub(super) preparation: &'static str,
+    pub(super) op: fn(Round) -> Op,
+    /// The calls that root makes first. Each may need the one before it.
+    pub(super) preparation: fn(Round) -> Vec<Op>,
 }
+
+impl PartialEq for MatrixCall {
+    fn eq(&self, other: &MatrixCall) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for MatrixCall {}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -29,25 +48,25 @@ pub(super) enum Kind {
     /// A watch on the stream that the warm-up has left open.
     Reuse,
     /// A read whose response has several chunks, between which it can be held at this point.
-    Chunks(&'static str),
-    /// A stream that stays open, and would get the event of this step.
-    Stream(&'static str),
-    /// A write that waits behind root, until root makes this step.
-    Waiter(&'static str),
+    Chunks(HeldAt),
+    /// A stream that stays open.
+    Stream,
+    /// A call that waits for root.
+    Waiter,
 }
 
 const fn call(
     name: &'static str,
     rpc: &'static str,
     kind: Kind,
-    step: &'static str,
-    preparation: &'static str,
+    op: fn(Round) -> Op,
+    preparation: fn(Round) -> Vec<Op>,
 ) -> MatrixCall {
     MatrixCall {
         name,
         rpc,
         kind,
-        step,
+        op,
         preparation,
     }
 }
@@ -55,95 +74,175 @@ const fn call(
 const V2_KEYS: &str = "/v2/keys";
 const V2_AUTH: &str = "/v2/auth";
 
-const KEY: &str = "do='put',key='a/#',value='0'";
-const LEASE: &str = "do='lease-grant',lease=#,ttl=600";
-const LEASED_KEY: &str = "do='lease-grant',lease=#,ttl=600;do='put',key='a/#',value='0',lease=#";
-const LOCKED: &str = "do='lease-grant',lease=#,ttl=600;do='lock',name='a/#',lease=#";
-const ELECTED: &str = "do='lease-grant',lease=#,ttl=600;do='campaign',name='a/#',lease=#,value='0'";
-const USER: &str = "do='user-add',user='u#',password='u-1'";
-const ROLE: &str = "do='role-add',role='r#'";
-const USER_WITH_ROLE: &str =
-    "do='user-add',user='u#',password='u-1';do='grant-role',user='u#',role='app'";
-const ROLE_WITH_GRANT: &str =
-    "do='role-add',role='r#';do='grant-permission',role='r#',grant={kind='read',key='b'}";
-const LEARNER: &str = "do='member-add',new=5,learner=true";
+/// The lease that no call revokes, and the one with which root holds a lock.
+pub(super) const LEASE: i64 = 5;
+const ROOTS_LEASE: i64 = 6;
 
-const RANGE: Kind = Chunks("range-chunk-to-next");
+/// The election that alice has won.
+const ELECTION: &str = "a/election";
+
+fn numbered(name: &str, round: Round) -> Text {
+    format!("{name}{round}").into()
+}
+
+fn nothing(_: Round) -> Vec<Op> {
+    Vec::new()
+}
+
+fn grant_lease(lease: i64) -> Op {
+    Op::LeaseGrant { lease, ttl: 600 }
+}
+
+fn key(round: Round) -> Vec<Op> {
+    vec![Op::put(numbered("a/", round), "0")]
+}
+
+fn shared_lease(_: Round) -> Vec<Op> {
+    vec![grant_lease(LEASE), Op::leased_put("a/leased", "0", LEASE)]
+}
+
+fn own_lease(round: Round) -> Vec<Op> {
+    vec![
+        grant_lease(round.into()),
+        Op::leased_put(numbered("a/leased", round), "0", round.into()),
+    ]
+}
+
+fn lock(name: &str, round: Round, lease: i64) -> Op {
+    Op::Lock {
+        name: numbered(name, round),
+        lease,
+    }
+}
+
+fn campaign(name: Text) -> Op {
+    Op::Campaign {
+        name,
+        lease: LEASE,
+        value: "0".into(),
+    }
+}
+
+fn elected(_: Round) -> Vec<Op> {
+    vec![grant_lease(LEASE), campaign(ELECTION.into())]
+}
+
+/// The user and the role that calls change. Other calls delete those whose names begin with `gone`.
+fn user(_: Round) -> Vec<Op> {
+    vec![add_user("carol")]
+}
+
+fn role(name: &str, round: Round) -> Vec<Op> {
+    vec![add_role(&numbered(name, round))]
+}
+
+fn learner(_: Round) -> Vec<Op> {
+    vec![Op::MemberAdd {
+        new: 5,
+        learner: true,
+    }]
+}
+
+fn in_parts(serializable: bool) -> Op {
+    let (key, range_end) = ("a/".into(), "b0".into());
+    Op::Get {
+        key,
+        range_end,
+        serializable,
+        limit: 0,
+        revision: 0,
+        count_only: false,
+        in_parts: true,
+        options: None,
+    }
+}
+
+/// Returns a v2 request without a credential.
+pub(super) fn v2(ask: V2Ask) -> Op {
+    Op::V2 {
+        user: Text::default(),
+        password: Text::default(),
+        ask,
+    }
+}
+
+const RANGE: Kind = Chunks(HeldAt::RangeChunk);
+const BACKUP: Kind = Chunks(HeldAt::Window(ServerDelayPoint::BackupChunkToNext));
 
 use Kind::{Chunks, Login, Once, Read, Renewal, Reuse, Stream, Waiter, Write};
 
 /// All values of the axis.
 #[rustfmt::skip]
 pub static CALLS: [MatrixCall; 69] = [
-    call("get",                      "Range",                Read,  "do='get',key='a/k'", ""),
-    call("serializable-get",         "Range",                Read,  "do='get',key='a/k',serializable=true", ""),
-    call("range-stream",             "RangeStream",          RANGE, "do='get',key='a/',range_end='a0',in_parts=true", KEY),
-    call("serializable-range-stream", "RangeStream",         RANGE, "do='get',key='a/',range_end='a0',in_parts=true,serializable=true", KEY),
-    call("put",                      "Put",                  Write, "do='put',key='a/k',value='#'", ""),
-    call("put-with-lease",           "Put",                  Write, "do='put',key='a/k',value='#',lease=#", LEASED_KEY),
-    call("delete",                   "DeleteRange",          Write, "do='delete',key='a/#',prev_kv=true", KEY),
-    call("txn",                      "Txn",                  Write, "do='txn',success=[{do='put',key='a/k',value='#'}]", ""),
-    call("nested-txn",               "Txn",                  Write, "do='txn',success=[{do='txn',success=[{do='get',key='a/k'}]}]", ""),
-    call("read-txn",                 "Txn",                  Read,  "do='txn',success=[{do='get',key='a/k'}]", ""),
-    call("serializable-txn",         "Txn",                  Read,  "do='txn',success=[{do='get',key='a/k',serializable=true}]", ""),
-    call("compact",                  "Compact",              Write, "do='compact',revision=#", ""),
-    call("watch",                    "Watch",                Stream("do='put',key='a/k',value='3'"), "do='watch',key='a/k'", ""),
-    call("second-watch",             "Watch",                Reuse, "do='watch',key='a/k',for_ms=50", ""),
-    call("lease-grant",              "LeaseGrant",           Write, LEASE, ""),
-    call("lease-revoke",             "LeaseRevoke",          Write, "do='lease-revoke',lease=#", LEASED_KEY),
-    call("lease-keep-alive",         "LeaseKeepAlive",       Renewal, "do='lease-keep-alive',lease=#", LEASED_KEY),
-    call("lease-ttl",                "LeaseTimeToLive",      Read,  "do='lease-time-to-live',lease=#", LEASED_KEY),
-    call("lease-keys",               "LeaseTimeToLive",      Read,  "do='lease-time-to-live',lease=#,keys=true", LEASED_KEY),
-    call("leases",                   "LeaseLeases",          Read,  "do='leases'", LEASED_KEY),
-    call("lock",                     "Lock",                 Waiter("do='unlock',name='a/2',lease=3"), "do='lock',name='a/#',lease=#", LEASE),
-    call("unlock",                   "Unlock",               Write, "do='unlock',name='a/#',lease=#", LOCKED),
-    call("campaign",                 "Campaign",             Waiter("do='unlock',name='a/2',lease=3"), "do='campaign',name='a/#',lease=#,value='#'", LEASE),
-    call("proclaim",                 "Proclaim",             Write, "do='proclaim',name='a/#',lease=#,value='#'", ELECTED),
-    call("election-leader",          "Leader",               Read,  "do='leader',name='a/#'", ELECTED),
-    call("observe",                  "Observe",              Stream("do='put',key='a/2/2',value='3',lease=2"), "do='observe',name='a/#'", ELECTED),
-    call("resign",                   "Resign",               Write, "do='resign',name='a/#',lease=#", ELECTED),
-    call("auth-status",              "AuthStatus",           Read,  "do='auth-status'", ""),
-    call("login",                    "Authenticate",         Login, "do='login',user='alice',password='alice-1'", ""),
-    call("auth-enable",              "AuthEnable",           Once,  "do='auth-enable'", ""),
-    call("auth-disable",             "AuthDisable",          Once,  "do='auth-disable'", ""),
-    call("user-add",                 "UserAdd",              Write, USER, ""),
-    call("user-get",                 "UserGet",              Read,  "do='user-get',user='alice'", ""),
-    call("other-user-get",           "UserGet",              Read,  "do='user-get',user='root'", ""),
-    call("user-list",                "UserList",             Read,  "do='user-list'", ""),
-    call("user-delete",              "UserDelete",           Write, "do='user-delete',user='u#'", USER),
-    call("change-password",          "UserChangePassword",   Write, "do='change-password',user='u#',password='u-2'", USER),
-    call("grant-role",               "UserGrantRole",        Write, "do='grant-role',user='u#',role='root'", USER),
-    call("revoke-role",              "UserRevokeRole",       Write, "do='revoke-role',user='u#',role='app'", USER_WITH_ROLE),
-    call("role-add",                 "RoleAdd",              Write, ROLE, ""),
-    call("role-get",                 "RoleGet",              Read,  "do='role-get',role='app'", ""),
-    call("other-role-get",           "RoleGet",              Read,  "do='role-get',role='app'", ""),
-    call("role-list",                "RoleList",             Read,  "do='role-list'", ""),
-    call("role-delete",              "RoleDelete",           Write, "do='role-delete',role='r#'", ROLE),
-    call("grant-permission",         "RoleGrantPermission",  Write, "do='grant-permission',role='r#',grant={kind='read',key='b'}", ROLE),
-    call("revoke-permission",        "RoleRevokePermission", Write, "do='revoke-permission',role='r#',key='b'", ROLE_WITH_GRANT),
-    call("member-list",              "MemberList",           Read,  "do='member-list'", ""),
-    call("serializable-member-list", "MemberList",           Read,  "do='member-list',serializable=true", ""),
-    call("member-add",               "MemberAdd",            Once,  "do='member-add',new=5,learner=true", ""),
-    call("member-remove",            "MemberRemove",         Once,  "do='member-remove',old=5", LEARNER),
-    call("member-update",            "MemberUpdate",         Write, "do='member-update',of=1,second_url=#", ""),
-    call("member-promote",           "MemberPromote",        Once,  "do='member-promote',new=5", LEARNER),
-    call("promote-voter",            "MemberPromote",        Write, "do='member-promote',new=1", ""),
-    call("status",                   "Status",               Read,  "do='status'", ""),
-    call("alarms",                   "Alarm",                Read,  "do='alarms'", ""),
-    call("alarm-disarm",             "Alarm",                Write, "do='alarm-disarm',of=1", ""),
-    call("hash",                     "Hash",                 Read,  "do='hash'", ""),
-    call("hash-kv",                  "HashKV",               Read,  "do='hash-kv'", ""),
-    call("snapshot",                 "Snapshot",             Chunks("backup-chunk-to-next"), "do='snapshot'", ""),
-    call("defragment",               "Defragment",           Read,  "do='defragment'", ""),
-    call("move-leader",              "MoveLeader",           Once,  "do='move-leader',to=1", ""),
-    call("downgrade",                "Downgrade",            Read,  "do='downgrade'", ""),
-    call("v2-get",                   V2_KEYS,                Read,  "do='v2',ask={get={key='/a/k'}}", ""),
-    call("v2-put",                   V2_KEYS,                Write, "do='v2',ask={put={key='/a/k',value='#'}}", ""),
-    call("v2-delete",                V2_KEYS,                Write, "do='v2',ask={delete={key='/a/#'}}", KEY),
-    call("v2-watch",                 V2_KEYS,                Waiter("do='put',key='a/2',value='3'"), "do='v2',ask={watch-history={key='/a/#'}}", KEY),
-    call("v2-user-get",              V2_AUTH,                Read,  "do='v2',ask={user-get={name='root'}}", ""),
-    call("v2-user-add",              V2_AUTH,                Write, "do='v2',ask={user={name='u#',password='u-1'}}", ""),
-    call("v2-grant",                 V2_AUTH,                Write, "do='v2',ask={grant={name='u#',role='root'}}", USER),
+    call("get",                       "Range",                Read,    |_| plain_get("a/k"), nothing),
+    call("serializable-get",          "Range",                Read,    |_| serializable_get("a/k"), nothing),
+    call("range-stream",              "RangeStream",          RANGE,   |_| in_parts(false), nothing),
+    call("serializable-range-stream", "RangeStream",          RANGE,   |_| in_parts(true), nothing),
+    call("put",                       "Put",                  Write,   |n| Op::put("a/k", numbered("", n)), nothing),
+    call("put-with-lease",            "Put",                  Write,   |n| Op::leased_put("a/leased", numbered("", n), LEASE), shared_lease),
+    call("delete",                    "DeleteRange",          Write,   |n| Op::Delete { key: numbered("a/", n), range_end: "".into(), prev_kv: true }, key),
+    call("txn",                       "Txn",                  Write,   |n| plain_txn(vec![Op::put("a/k", numbered("t", n))]), nothing),
+    call("nested-txn",                "Txn",                  Write,   |_| plain_txn(vec![plain_txn(vec![plain_get("a/k")])]), nothing),
+    call("read-txn",                  "Txn",                  Read,    |_| plain_txn(vec![plain_get("a/k")]), nothing),
+    call("serializable-txn",          "Txn",                  Read,    |_| plain_txn(vec![serializable_get("a/k")]), nothing),
+    call("compact",                   "Compact",              Write,   |n| Op::Compact { revision: 1 + i64::from(n) }, nothing),
+    call("watch",                     "Watch",                Stream,  |_| Op::Watch(plain_watch("a/k", "", 1)), nothing),
+    call("second-watch",              "Watch",                Reuse,   |_| Op::Watch(plain_watch("a/k", "", 50)), nothing),
+    call("lease-grant",               "LeaseGrant",           Write,   |n| grant_lease(20 + i64::from(n)), nothing),
+    call("lease-revoke",              "LeaseRevoke",          Write,   |n| Op::LeaseRevoke { lease: n.into() }, own_lease),
+    call("lease-keep-alive",          "LeaseKeepAlive",       Renewal, |_| Op::LeaseKeepAlive { lease: LEASE }, shared_lease),
+    call("lease-ttl",                 "LeaseTimeToLive",      Read,    |_| Op::LeaseTimeToLive { lease: LEASE, keys: false }, shared_lease),
+    call("lease-keys",                "LeaseTimeToLive",      Read,    |_| Op::LeaseTimeToLive { lease: LEASE, keys: true }, shared_lease),
+    call("leases",                    "LeaseLeases",          Read,    |_| Op::Leases {}, shared_lease),
+    call("lock",                      "Lock",                 Waiter,  |n| lock("a/lock", n, LEASE), shared_lease),
+    call("unlock",                    "Unlock",               Write,   |n| Op::Unlock { name: numbered("a/held", n), lease: LEASE }, |n| vec![grant_lease(LEASE), lock("a/held", n, LEASE)]),
+    call("campaign",                  "Campaign",             Waiter,  |n| campaign(numbered("a/campaign", n)), shared_lease),
+    call("proclaim",                  "Proclaim",             Write,   |n| Op::Proclaim { name: ELECTION.into(), lease: LEASE, value: numbered("", n), elected: 0 }, elected),
+    call("election-leader",           "Leader",               Read,    |_| Op::Leader { name: ELECTION.into() }, elected),
+    call("observe",                   "Observe",              Stream,  |_| Op::Observe { name: ELECTION.into(), for_ms: 1 }, elected),
+    call("resign",                    "Resign",               Write,   |n| Op::Resign { name: numbered("a/won", n), lease: LEASE, elected: 0 }, |n| vec![grant_lease(LEASE), campaign(numbered("a/won", n))]),
+    call("auth-status",               "AuthStatus",           Read,    |_| Op::AuthStatus {}, nothing),
+    call("login",                     "Authenticate",         Login,   |_| login_as("alice"), nothing),
+    call("auth-enable",               "AuthEnable",           Once,    |_| Op::AuthEnable {}, nothing),
+    call("auth-disable",              "AuthDisable",          Once,    |_| Op::AuthDisable {}, nothing),
+    call("user-add",                  "UserAdd",              Write,   |n| add_user(&numbered("new", n)), nothing),
+    call("user-get",                  "UserGet",              Read,    |_| Op::UserGet { user: "alice".into() }, nothing),
+    call("other-user-get",            "UserGet",              Read,    |_| Op::UserGet { user: "root".into() }, nothing),
+    call("user-list",                 "UserList",             Read,    |_| Op::UserList {}, nothing),
+    call("user-delete",               "UserDelete",           Write,   |n| Op::UserDelete { user: numbered("gone", n) }, |n| vec![add_user(&numbered("gone", n))]),
+    call("change-password",           "UserChangePassword",   Write,   |n| change_password("carol", &numbered("carol-1", n)), user),
+    call("grant-role",                "UserGrantRole",        Write,   |n| grant_role("carol", if n == 1 { "App" } else { "root" }), user),
+    call("revoke-role",               "UserRevokeRole",       Write,   |n| revoke_role("bob", &numbered("held", n)), |n| [role("held", n), vec![grant_role("bob", &numbered("held", n))]].concat()),
+    call("role-add",                  "RoleAdd",              Write,   |n| add_role(&numbered("new", n)), nothing),
+    call("role-get",                  "RoleGet",              Read,    |_| Op::RoleGet { role: APP.into() }, nothing),
+    call("other-role-get",            "RoleGet",              Read,    |_| Op::RoleGet { role: APP.into() }, nothing),
+    call("role-list",                 "RoleList",             Read,    |_| Op::RoleList {}, nothing),
+    call("role-delete",               "RoleDelete",           Write,   |n| Op::RoleDelete { role: numbered("gone", n) }, |n| role("gone", n)),
+    call("grant-permission",          "RoleGrantPermission",  Write,   |n| grant_permission("App", GrantKind::Read, &numbered("g/", n), ""), nothing),
+    call("revoke-permission",         "RoleRevokePermission", Write,   |n| revoke_permission("App", &numbered("h/", n), ""), |n| vec![grant_permission("App", GrantKind::Read, &numbered("h/", n), "")]),
+    call("member-list",               "MemberList",           Read,    |_| Op::MemberList { serializable: false }, nothing),
+    call("serializable-member-list",  "MemberList",           Read,    |_| Op::MemberList { serializable: true }, nothing),
+    call("member-add",                "MemberAdd",            Once,    |_| Op::MemberAdd { new: 5, learner: true }, nothing),
+    call("member-remove",             "MemberRemove",         Once,    |_| Op::MemberRemove { old: 5 }, learner),
+    call("member-update",             "MemberUpdate",         Write,   |n| Op::MemberUpdate { of: 1, second_url: n }, nothing),
+    call("member-promote",            "MemberPromote",        Once,    |_| Op::MemberPromote { new: 5 }, learner),
+    call("promote-voter",             "MemberPromote",        Write,   |_| Op::MemberPromote { new: 1 }, nothing),
+    call("status",                    "Status",               Read,    |_| Op::Status {}, nothing),
+    call("alarms",                    "Alarm",                Read,    |_| Op::Alarms {}, nothing),
+    call("alarm-disarm",              "Alarm",                Write,   |_| Op::AlarmDisarm { of: 1 }, nothing),
+    call("hash",                      "Hash",                 Read,    |_| Op::Hash {}, nothing),
+    call("hash-kv",                   "HashKV",               Read,    |_| Op::HashKv {}, nothing),
+    call("snapshot",                  "Snapshot",             BACKUP,  |_| Op::Snapshot {}, nothing),
+    call("defragment",                "Defragment",           Read,    |_| Op::Defragment {}, nothing),
+    call("move-leader",               "MoveLeader",           Once,    |_| Op::MoveLeader { to: 1 }, nothing),
+    call("downgrade",                 "Downgrade",            Read,    |_| Op::Downgrade {}, nothing),
+    call("v2-get",                    V2_KEYS,                Read,    |_| v2(V2Ask::Get { key: "/a/k".into(), quorum: false }), nothing),
+    call("v2-put",                    V2_KEYS,                Write,   |n| v2(V2Ask::Put { key: "/a/k".into(), value: numbered("", n) }), nothing),
+    call("v2-delete",                 V2_KEYS,                Write,   |n| v2(V2Ask::Delete { key: numbered("/a/", n), recursive: false }), key),
+    call("v2-watch",                  V2_KEYS,                Waiter,  |n| v2(V2Ask::WatchHistory { key: numbered("/a/watched", n) }), |n| vec![Op::put(numbered("a/watched", n), "0")]),
+    call("v2-user-get",               V2_AUTH,                Read,    |_| v2(V2Ask::UserGet { name: "root".into() }), nothing),
+    call("v2-user-add",               V2_AUTH,                Write,   |n| v2(V2Ask::User { name: numbered("new", n), password: "new-1".into(), roles: Vec::new() }), nothing),
+    call("v2-grant",                  V2_AUTH,                Write,   |n| v2(V2Ask::Grant { name: "carol".into(), role: if n == 1 { "App" } else { "root" }.into() }), user),
 ];
 
 impl MatrixCall {
@@ -171,26 +270,87 @@ impl MatrixCall {
         match self.requirement() {
             RpcAuthorisationRequirement::Admin => "root",
             RpcAuthorisationRequirement::Maintenance(role) => role.name(),
-            _ => "app",
+            _ => APP,
         }
     }
 
     /// Returns the kind of permission that is not enough for the call.
-    pub(super) fn insufficient_permission(&self) -> &'static str {
+    pub(super) fn insufficient_permission(&self) -> GrantKind {
         match self.kind {
-            Write | Renewal | Waiter(_) if self.name != "nested-txn" => "read",
-            _ => "write",
+            Write | Renewal | Waiter if self.name != "nested-txn" => GrantKind::Read,
+            _ => GrantKind::Write,
         }
     }
 
-    /// Returns the last point at which the call can be held before it takes effect.
-    pub(super) fn hold_point(&self) -> &'static str {
+    pub(super) fn changes_members(&self) -> bool {
+        self.rpc.starts_with("Member") && self.kind != Read
+    }
+
+    /// Whether the call belongs to the Lock or the Election service.
+    pub(super) fn uses_queue(&self) -> bool {
+        [
+            "Lock", "Unlock", "Campaign", "Proclaim", "Leader", "Observe", "Resign",
+        ]
+        .contains(&self.rpc)
+    }
+
+    /// Whether the call needs a permission on every key of [`LEASE`].
+    pub(super) fn needs_leased_keys(&self) -> bool {
+        [
+            "put-with-lease",
+            "lease-keep-alive",
+            "lease-keys",
+            "leases",
+            "lock",
+            "campaign",
+            "proclaim",
+        ]
+        .contains(&self.name)
+    }
+
+    /// Returns the points at which the call can be held between its check and its effect.
+    pub(super) fn hold_points(&self) -> Vec<HeldAt> {
+        use ServerDelayPoint::{CheckToRead, PasswordCheckedToProposed, TokenResolvedToProposed};
         match self.kind {
-            Login => "password-checked-to-proposed",
-            _ if self.is_v2_read() => "password-checked-to-proposed",
-            _ if self.rpc == "MoveLeader" => "after-check",
-            Write | Once | Renewal | Waiter(_) => "token-resolved-to-proposed",
-            Read | Reuse | Chunks(_) | Stream(_) => "after-check",
+            Login => vec![
+                HeldAt::AfterCheck,
+                HeldAt::Window(PasswordCheckedToProposed),
+            ],
+            _ if self.is_v2_read() => vec![HeldAt::Window(PasswordCheckedToProposed)],
+            _ if self.rpc == "MoveLeader" => vec![HeldAt::AfterCheck],
+            Write | Once | Renewal | Waiter => vec![HeldAt::Window(TokenResolvedToProposed)],
+            Read if ["serializable-get", "serializable-txn"].contains(&self.name) => {
+                vec![HeldAt::AfterCheck, HeldAt::Window(CheckToRead)]
+            }
+            Read | Reuse | Chunks(_) | Stream => vec![HeldAt::AfterCheck],
         }
+    }
+
+    /// Returns what root does so that the call, if it is open, has to wait.
+    pub(super) fn obstacle(&self) -> Vec<Op> {
+        match (self.op)(2) {
+            Op::Lock { name, .. } | Op::Campaign { name, .. } => vec![
+                grant_lease(ROOTS_LEASE),
+                Op::Lock {
+                    name,
+                    lease: ROOTS_LEASE,
+                },
+            ],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the call of root that the call, if it is still open, would notice.
+    pub(super) fn release(&self) -> Option<Op> {
+        Some(match (self.op)(2) {
+            Op::Lock { name, .. } | Op::Campaign { name, .. } => Op::Unlock {
+                name,
+                lease: ROOTS_LEASE,
+            },
+            Op::Observe { name, .. } => Op::leased_put(format!("{name}/{LEASE}"), "3", LEASE),
+            Op::Watch(watch) => Op::put(watch.key, "3"),
+            Op::V2 { .. } => Op::put("a/watched2", "3"),
+            _ => return None,
+        })
     }
 }

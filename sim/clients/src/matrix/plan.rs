@@ -1,489 +1,447 @@
-//! Writes the plan of a cell. Root's client `admin` makes the change, and `alice` the call. Labels tie them together:
-//!
-//! | label | step |
-//! |---|---|
-//! | `warm` | alice's last step before the change: if possible, the same call |
-//! | `begin` | the faults begin. A call that comes first has been checked, or is open |
-//! | `change` | the last step of the change |
-//! | `changed` | the faults may end |
-//! | `done` | the member is in its state, and the call begins or continues |
-//! | `call` | the call |
+//! Builds the plan of a cell. Root's client `admin` makes the change, `alice` makes the calls, and `bob` is a bystander.
+//! [`labels`] tie their steps and the faults together.
 
-use super::axes::ROOT_LOGIN;
 use super::calls::Kind;
-use super::{Cell, Credential, Phase, Staleness, State, Transport, v2};
-use crate::plan::Plan;
+use super::changes::{ChangeKind, TOKENS_PER_USER};
+use super::{Cell, Credential, MatrixCall, Phase, Staleness, State, Transport, v2};
+use crate::fuzz::FuzzProfile;
+use crate::fuzz::base::{empty_plan, liveness};
+use crate::fuzz::ops::{add_role, add_user, change_password, grant_role};
+use crate::fuzz::steps::{LEADER, exactly, new_client, together};
+use crate::fuzz::twins::{APP, Twins};
+use crate::plan::{
+    AuditLevel, ClusterSpec, DelayWindow, ExtraCheck, HeldAt, Hold, JwtConfig,
+    JwtKeyRotationSchedule, MaxStaleness, NetworkSpec, Plan, PlanStep, RandomRange,
+};
+use crate::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::{CallStage, Op};
 
-/// A step that any caller can make, and that changes nothing.
-const MARKER: &str = "do='auth-status',anonymous=true";
+/// The labels of a cell's steps, in the order in which the steps happen.
+pub mod labels {
+    /// Root's first login.
+    pub const ROOT: &str = "root";
+    /// alice gets a credential that the change affects.
+    pub const TOKEN: &str = "token";
+    /// The keys, leases and users for her calls exist.
+    pub const PREPARED: &str = "prepared";
+    /// A member restarts or joins before the calls.
+    pub const START: &str = "start";
+    /// That member has caught up.
+    pub const SERVING: &str = "serving";
+    /// The call, made before the change. Each other call of the cell has this label, a hyphen and its name.
+    pub const WARM: &str = "warm";
+    /// alice has made all calls that precede the change.
+    pub const READY: &str = "ready";
+    /// A request with her credential at the leader, just before the change.
+    pub const BEFORE: &str = "before";
+    /// The member is up to date, calls that come first are checked or open, and the faults begin.
+    pub const BEGIN: &str = "begin";
+    /// A login that the survivor of a forced cluster lacks.
+    pub const LOST: &str = "lost";
+    /// The last step of the change.
+    pub const CHANGE: &str = "change";
+    /// The same request just after the change.
+    pub const AFTER: &str = "after";
+    /// Root's login after the change.
+    pub const ROOT_AGAIN: &str = "root-again";
+    /// The member may start or resume.
+    pub const CHANGED: &str = "changed";
+    /// The member is in its state, and the calls begin or continue.
+    pub const DONE: &str = "done";
+    /// The call. The others are labelled as for [`WARM`].
+    pub const CALL: &str = "call";
+    /// A probe that follows the calls on their connection, so its response shows that they have arrived.
+    pub const ARRIVED: &str = "arrived";
+    /// The member has made the change visible, and a response in chunks continues.
+    pub const VISIBLE: &str = "visible";
+    /// All calls have returned.
+    pub const ANSWERED: &str = "answered";
+    /// The member has caught up.
+    pub const SETTLED: &str = "settled";
+    /// The member serves again after any further restart.
+    pub const RECOVERED: &str = "recovered";
+}
 
-/// Like [`MARKER`], but does not reach the member's check of credentials.
-const PROBE: &str = "do='health',probe='grpc'";
-
-/// Longer than the members' request timeout, so that a member without a quorum answers.
-const TIMEOUT_MS: u64 = 9_000;
-
-/// Longer than the check of a password, after which a login is held.
-const HASH_MS: u64 = 300;
-
-/// Lifetime of a token in a cell in which it expires, in seconds. An unused simple token can last two lifetimes.
+/// Lifetime of a token in a cell in which it expires. An unused simple token can last two lifetimes.
 const JWT_TTL_S: u64 = 3;
-const SIMPLE_TTL_MS: u64 = 1_200;
+const SIMPLE_TTL_MS: u64 = 1_500;
 
-/// The way in which the caller's member gets into its state.
-#[derive(Default)]
-struct Situation {
-    member: &'static str,
-    /// The faults that wait for the step `begin`, and the others.
-    first_faults: &'static [&'static str],
-    later_faults: &'static [&'static str],
-    /// Time from the first faults to the change.
-    before_ms: u64,
-    /// Root's steps after the change.
-    steps: &'static str,
-    /// Time from the step `changed` until the member is in the state.
-    after_ms: u64,
-}
+/// Time after which such a token has expired, and a rotation of the keys has ended.
+pub(super) const EXPIRY_MS: u64 = 3_600;
 
-const HIT: &str = "{fault=1}";
-const CUT_OFF: &str = "kind='cut-off',member='follower'";
+/// Time in which the clients get their tokens, before the keys begin to rotate.
+const ROTATION_DELAY_MS: u64 = 600;
 
-#[rustfmt::skip]
-fn situation(&Cell { state, phase, .. }: &Cell) -> Situation {
-    let plain = Situation { before_ms: 10, ..Situation::default() };
-    match state {
-        State::Leader => Situation { member: "'leader'", ..plain },
-        State::Follower => Situation { member: "'last-follower'", ..plain },
-        State::Lagging => Situation { member: HIT, first_faults: &[CUT_OFF], later_faults: &["kind='heal',wait_for='done',at_ms=200"], before_ms: 150, ..plain },
-        // A new call begins when the change is older than the default bound on staleness.
-        State::CutOff => Situation { member: HIT, first_faults: &[CUT_OFF], before_ms: 1_500, after_ms: if phase == Phase::After { 1_200 } else { 0 }, ..plain },
-        // A pause would end the client's connection, and with it the call or the stream.
-        State::Deposed if phase != Phase::After => Situation {
-            member: HIT,
-            first_faults: &["kind='cut-off',member='leader'"],
-            later_faults: &["kind='heal',wait_for='done',at_ms=300"],
-            before_ms: 2_600, ..plain
-        },
-        State::Deposed => Situation {
-            member: HIT,
-            first_faults: &["kind='pause',member='leader'", "kind='cut-off',member={fault=1}"],
-            later_faults: &["kind='resume',member={fault=1},wait_for='changed'", "kind='heal',wait_for='done',at_ms=300"],
-            before_ms: 2_600, ..plain
-        },
-        State::Restarted => Situation {
-            member: HIT,
-            first_faults: &["kind='crash',member='follower'"],
-            later_faults: &["kind='restart',member={fault=1},wait_for='changed'"],
-            after_ms: 60, ..plain
-        },
-        State::CaughtUp => Situation {
-            member: HIT,
-            first_faults: &[CUT_OFF],
-            later_faults: &["kind='heal',wait_for='changed'"],
-            steps: "do='put',key='z',value='0',repeat=7",
-            after_ms: 500, ..plain
-        },
-        State::Joined => Situation { member: "4", later_faults: &["kind='join',member=4,wait_for='changed'"], steps: "do='member-add',new=4", after_ms: 300, ..plain },
-    }
-}
+/// etcd adds a member only after its members have been connected for five seconds.
+const ETCD_HEALTHY_MS: u64 = 5_100;
 
-fn split(steps: &str) -> impl Iterator<Item = String> {
-    steps
-        .split(';')
-        .filter(|it| !it.is_empty())
-        .map(str::to_owned)
-}
+/// Several times the size of the data of a cell.
+const QUOTA_BYTES: u16 = 40_000;
 
-fn list(tables: &[String]) -> String {
-    format!(
-        "[{}]",
-        String::from_iter(tables.iter().map(|it| format!("{{{it}}},")))
-    )
-}
-
-/// Adds `fields` to the last of `steps`.
-fn amend(steps: &mut [String], fields: &str) {
-    if let Some(last) = steps.last_mut() {
-        *last = format!("{last},{fields}");
-    }
+/// Everything that the parts of a cell's plan depend on.
+pub(super) struct CellPlanner {
+    pub(super) cell: Cell,
+    pub(super) calls: Vec<&'static MatrixCall>,
+    /// The role that gives alice access.
+    pub(super) role: &'static str,
+    pub(super) is_for_etcd: bool,
+    pub(super) twins: Twins,
 }
 
 impl Cell {
     /// Returns the cell's plan, which is valid unless the cell is [impossible](Cell::why_impossible).
     pub fn plan(&self) -> Plan {
-        self.plan_with(self.call.role())
+        CellPlanner::new(*self, false).plan()
     }
 
-    /// Returns the cell's plan without Gatehouse's tuning, audit log and maintenance roles. It may still need something that
-    /// etcd lacks.
+    /// Returns the plan without Gatehouse's tuning, audit log and maintenance roles. It still needs something that etcd
+    /// lacks, unless the cell [suits etcd](Cell::suits_etcd).
     pub fn plan_for_etcd(&self) -> Plan {
-        let role = self.call.role();
-        let needs_root = role.contains(':') && self.change.name != "role-deleted";
-        let mut plan = self.plan_with(if needs_root { "root" } else { role });
-        plan.tuning.clear();
-        plan.cluster.audit = None;
-        plan
+        CellPlanner::new(*self, true).plan()
     }
 
-    /// Returns the plan in which `role` gives the caller access.
-    fn plan_with(&self, role: &str) -> Plan {
-        let [call, change, state, phase, ..] = self.values();
-        let text = format!(
-            "version=1\nname='{}'\nwhy='The call {call} meets the change {change} at a member that is {state}, in the phase {phase}.'\n\
-             liveness={{user='root',password='root-1'}}\n{}setup={}\nfault={}\nrace={{holds={}}}\n\
-             [[client]]\nname='admin'\nmember='leader'\nsteps={}\n[[client]]\nname='alice'\nmember={}\n{}steps={}",
-            self.name(),
-            self.settings(),
-            list(&self.setup(role)),
-            list(&self.faults()),
-            list(&self.holds()),
-            list(&self.admin_steps()),
-            situation(self).member,
-            if self.credential == Credential::Certificate {
-                "certificate='alice'\n"
-            } else {
-                ""
-            },
-            list(&self.caller_steps()),
+    /// Returns the label of `call` in the round that has the label `round`.
+    pub fn label(&self, round: &str, call: &MatrixCall) -> String {
+        match call == self.call {
+            true => round.to_owned(),
+            false => format!("{round}-{}", call.name),
+        }
+    }
+
+    pub(super) fn rng(&self, purpose: &str) -> Rng {
+        Rng::new(0, RngPurpose::Plan(0))
+            .named(&self.name())
+            .named(purpose)
+    }
+}
+
+impl CellPlanner {
+    fn new(cell: Cell, is_for_etcd: bool) -> CellPlanner {
+        let (mut calls, role) = (cell.calls(), cell.call.role());
+        // Only some releases of etcd have RangeStream, and all drop one of two concurrent changes of the members.
+        calls.retain(|&it| {
+            let is_second_change =
+                it.changes_members() && (cell.call.changes_members() || it.name == "promote-voter");
+            let suits =
+                it.rpc != "RangeStream" && !is_second_change && cell.with_call(it).suits_etcd();
+            !is_for_etcd || it == cell.call || suits
+        });
+        let mut twins = Twins::draw(is_for_etcd, &mut cell.rng("twins"));
+        if cell.call.name == "leases" {
+            twins.remove_foreign_leases();
+        }
+        let role = if is_for_etcd && role.contains(':') {
+            "root"
+        } else {
+            role
+        };
+        CellPlanner {
+            cell,
+            calls,
+            role,
+            is_for_etcd,
+            twins,
+        }
+    }
+
+    fn plan(&self) -> Plan {
+        let [call, change, state, phase, ..] = self.cell.values();
+        let network = NetworkSpec {
+            latency_ms: RandomRange { low: 1, high: 4 },
+            ..NetworkSpec::default()
+        };
+        let mut plan = Plan {
+            name: self.cell.name(),
+            why: format!(
+                "The call {call} meets the change {change} in the state {state} and the phase {phase}."
+            ),
+            seeds: Vec::new(),
+            liveness: Some(liveness()),
+            setup: self.setup(),
+            faults: self.faults(),
+            ..empty_plan(FuzzProfile::Auth, 0, self.cluster(), network)
+        };
+        (plan.race.from, plan.race.until) = match self.cell.has_call_first() {
+            true => (
+                Some(labels::CALL.to_owned()),
+                Some(labels::CHANGE.to_owned()),
+            ),
+            false => (
+                Some(labels::CHANGE.to_owned()),
+                Some(labels::CALL.to_owned()),
+            ),
+        };
+        plan.race.holds = self.holds();
+        let mut admin = new_client("admin", LEADER, self.admin_steps());
+        admin.retry = true;
+        plan.clients = vec![
+            admin,
+            new_client("alice", self.member(), self.caller_steps()),
+        ];
+        plan.clients.extend(
+            self.bystander_steps()
+                .map(|steps| new_client("bob", self.member(), steps)),
         );
-        let kind = self.call.insufficient_permission();
-        let text = text.replace("ROLE", role).replace("KIND", kind);
-        let mut plan = toml::from_str(&text).expect("the tables hold valid fields");
-        if self.call.is_v2() {
+        for (client, user) in plan.clients.iter_mut().zip(["alice", "alice", "bob"]) {
+            client.certificate =
+                (self.cell.credential == Credential::Certificate).then(|| user.to_owned());
+        }
+        if self.cell.change.kind == ChangeKind::TokenExpired && self.jwt().is_none() {
+            plan.tokens.ttl_ms = SIMPLE_TTL_MS;
+        }
+        if self.cell.change.kind == ChangeKind::TokenEvicted {
+            // Root has two tokens, and the other two users have one each. The table is full after the change.
+            let per_user = u64::from(TOKENS_PER_USER);
+            (plan.tokens.per_user_max, plan.tokens.total_max) = (per_user, per_user + 4);
+        }
+        if !self.is_for_etcd {
+            self.vary(&mut plan);
+        } else if plan.cluster.spares > 0 {
+            for client in &mut plan.clients {
+                client.steps[0].when.after_ms = Some(exactly(ETCD_HEALTHY_MS));
+            }
+        }
+        if self.cell.call.is_v2() {
             v2::translate(&mut plan);
         }
         plan
     }
 
-    /// Whether the call begins before the change. With a kept stream, only the stream does.
-    pub fn has_call_first(&self) -> bool {
-        self.phase != Phase::After && !self.keeps_stream()
+    pub(super) fn starts_without_auth(&self) -> bool {
+        self.cell.change.kind == ChangeKind::AuthEnabled
     }
 
-    /// Whether the call uses the stream of the warm-up.
-    pub fn keeps_stream(&self) -> bool {
-        self.phase == Phase::Open && matches!(self.call.kind, Kind::Renewal | Kind::Reuse)
+    /// Whether the members have `--v2-auth=receiver`. With the bound, even they must know the change.
+    pub(super) fn is_checked_by_receiver(&self) -> bool {
+        let cell = &self.cell;
+        let is_bounded = cell.staleness == Staleness::Bounded && cell.state == State::CutOff;
+        cell.call.is_v2() && self.role == APP && is_bounded && cell.phase == Phase::After
     }
 
-    /// Whether the member restarts or joins before the call, because no call lasts through that.
-    pub(crate) fn has_state_first(&self) -> bool {
-        self.phase != Phase::After && matches!(self.state, State::Restarted | State::Joined)
+    pub(super) fn is_json(&self) -> bool {
+        self.cell.transport == Transport::Json && !self.cell.call.is_v2()
     }
 
-    /// Whether the caller makes the same call before a loss, so that any cache is warm.
-    pub fn has_warm_up(&self) -> bool {
-        !self.change.is_gain && self.call.kind != Kind::Once
-    }
-
-    /// Whether the caller makes the same call before it gains access, so that a member could remember the denial.
-    pub fn has_early_attempt(&self) -> bool {
-        self.change.is_gain && self.change.name != "new-token" && self.call.kind != Kind::Once
-    }
-
-    fn calls_twice(&self) -> bool {
-        self.has_warm_up() || self.has_early_attempt()
-    }
-
-    fn starts_without_auth(&self) -> bool {
-        self.change.name == "auth-enabled"
-    }
-
-    fn has_jwts(&self) -> bool {
-        matches!(self.credential, Credential::Jwt | Credential::ProviderToken)
-    }
-
-    /// Whether the change ends with a login of the caller at the leader. A grant makes earlier JWTs too old for keys.
-    fn gets_new_token(&self) -> bool {
-        match self.credential {
-            Credential::SimpleToken => ["new-token", "new-user"].contains(&self.change.name),
-            Credential::Jwt => self.change.is_gain && self.phase == Phase::After,
-            _ => false,
-        }
-    }
-
-    fn jwt_ttl_s(&self) -> u64 {
-        if self.change.name == "token-expired" {
-            JWT_TTL_S
-        } else {
-            300
-        }
-    }
-
-    fn settings(&self) -> String {
-        let (ttl_s, rotations) = (
-            self.jwt_ttl_s(),
-            u8::from(self.change.name == "key-removed"),
-        );
-        let has_key_files = rotations > 0 || self.credential == Credential::ProviderToken;
-        let has_jwts = self.has_jwts();
-        let needs_learner = self.call.step.contains("=5");
-        #[rustfmt::skip]
-        let settings = [
-            (true, "cluster.audit='reads'".to_owned()),
-            (self.call.rpc == "RangeStream" && self.phase == Phase::Open, "tuning.range_chunk_bytes=1".to_owned()),
-            (has_jwts, format!("cluster.signed_tokens.ttl_s={ttl_s}")),
-            (has_key_files, format!("cluster.signed_tokens.key_files={{rotations={rotations},after_ms=300}}")),
-            (!has_jwts && self.change.name == "token-expired", format!("tokens.ttl_ms={SIMPLE_TTL_MS}")),
-            (self.credential == Credential::Certificate, "cluster.tls=true".to_owned()),
-            (self.staleness == Staleness::Bounded, "cluster.max_staleness_ms=100".to_owned()),
-            (self.staleness == Staleness::Unbounded, "cluster.max_staleness_ms='off'".to_owned()),
-            (needs_learner || self.state == State::Joined, format!("cluster.spares={}", 1 + u8::from(needs_learner))),
-            (self.state == State::CaughtUp, "cluster.snapshot_count=4".to_owned()),
-            // Otherwise the entries would wait on the connection, and make the snapshot unnecessary.
-            (self.state == State::CaughtUp, "tuning.inflight_appends=1".to_owned()),
-            // The member then starts from its store, and not from its log.
-            (self.state == State::Restarted, "tuning.journal_records=1".to_owned()),
-        ];
-        String::from_iter(
-            settings
-                .into_iter()
-                .filter(|it| it.0)
-                .map(|(_, line)| line + "\n"),
-        )
-    }
-
-    fn setup(&self, role: &str) -> Vec<String> {
-        let change = self.change.name;
-        #[rustfmt::skip]
-        let steps = [
-            (true, "do='user-add',user='root',password='root-1';do='put',key='a/k',value='0'"),
-            (!self.call.is_v2(), "do='grant-role',user='root',role='root'"),
-            // Otherwise the v2 API would create this role, and give it all keys.
-            (self.call.is_v2(), "do='role-add',role='guest'"),
-            (true, "do='role-add',role='app';do='grant-permission',role='app',grant={kind='readwrite',key='a/',range_end='a0'}"),
-            (role.contains(':'), "do='role-add',role='ROLE'"),
-            (change != "new-user", "do='user-add',user='alice',password='alice-1'"),
-            (!["new-user", "role-granted", "auth-enabled"].contains(&change), "do='grant-role',user='alice',role='ROLE'"),
-            (!self.starts_without_auth(), "do='auth-enable'"),
-        ];
-        steps
-            .into_iter()
-            .filter(|it| it.0)
-            .flat_map(|(_, steps)| split(steps))
-            .collect()
-    }
-
-    fn faults(&self) -> Vec<String> {
-        let situation = situation(self);
-        if self.has_state_first() {
-            return vec![match self.state {
-                State::Joined => "kind='join',member=4,wait_for='prepared'".to_owned(),
-                _ => "kind='crash',member='follower',wait_for='prepared',for_ms=50".to_owned(),
-            }];
-        }
-        // An expiry ends an open call, so its member must be in its state by then.
-        let is_open = self.phase == Phase::Open && self.has_call_first();
-        let at_ms = if self.state == State::CutOff || is_open && self.state != State::CaughtUp {
-            0
-        } else {
-            self.change.wait_ms
-        };
-        let first = situation
-            .first_faults
-            .iter()
-            .map(|it| format!("{it},wait_for='begin',at_ms={at_ms}"));
-        let mut faults =
-            Vec::from_iter(first.chain(situation.later_faults.iter().map(|it| (*it).to_owned())));
-        match (self.state, self.phase) {
-            (State::CutOff, Phase::Open) if self.has_call_first() => {
-                faults.push("kind='heal',wait_for='done',at_ms=300".to_owned())
-            }
-            // The call is repeated when the member has stored the change, and has restarted once more.
-            (State::Restarted, _) => faults.push(
-                "kind='crash',member={fault=1},wait_for='call',at_ms=400,for_ms=50".to_owned(),
-            ),
-            _ => {}
-        }
-        faults
-    }
-
-    fn holds(&self) -> Vec<String> {
-        let begin = |stage| format!("step='begin',at='arrival',until='call',is='{stage}'");
-        match (self.phase, self.call.kind) {
-            _ if !self.has_call_first() => Vec::new(),
-            (Phase::Held, _) => vec![
-                begin("checked"),
-                format!("step='call',at='{}',until='done'", self.call.hold_point()),
-            ],
-            (_, Kind::Chunks(at)) => vec![
-                begin("streaming"),
-                format!("step='call',at='{at}',until='last'"),
-            ],
-            _ if self.call.is_v2() => vec![begin("checked")],
-            (_, Kind::Waiter(_)) => vec![begin("committed")],
-            _ => vec![begin("answered")],
-        }
-    }
-
-    /// Returns the time from the step `begin` to the change.
-    fn pause_ms(&self) -> u64 {
-        let has_password = self.call.kind == Kind::Login || self.call.is_v2();
-        let is_hashing = has_password && self.has_call_first();
-        let state_ms = (situation(self).before_ms).max(if is_hashing { HASH_MS } else { 0 });
-        let change_ms = self.change.wait_ms;
-        if self.state == State::CutOff {
-            state_ms.max(change_ms)
-        } else {
-            state_ms + change_ms
-        }
-    }
-
-    fn admin_steps(&self) -> Vec<String> {
-        let (situation, is_first) = (situation(self), self.has_state_first());
-        let mut steps = vec![format!(
-            "{},label='root'",
-            if self.starts_without_auth() {
-                MARKER
-            } else {
-                ROOT_LOGIN
-            }
-        )];
-        steps.push(match self.has_call_first() {
-            true => format!("{MARKER},wait_for_start='call',label='begin'"),
-            false => format!("{MARKER},wait_for='warm',label='begin'"),
-        });
-        // The one entry that waits on the connection must not be the change.
-        let filler = if self.starts_without_auth() {
-            "do='put',key='z',value='0'"
-        } else {
-            ROOT_LOGIN
-        };
-        let mut change = Vec::from_iter((self.state == State::CaughtUp).then(|| filler.to_owned()));
-        change.extend(split(self.change.steps));
-        change.extend(
-            self.gets_new_token()
-                .then(|| "do='login',user='alice',password='alice-1',session='alice'".to_owned()),
-        );
-        amend(&mut change[..1], &format!("after_ms={}", self.pause_ms()));
-        amend(&mut change, "label='change'");
-        steps.extend(change);
-        let later = Vec::from_iter(split(if is_first { "" } else { situation.steps }));
-        let release = match self.call.kind {
-            Kind::Stream(step) | Kind::Waiter(step) if self.phase == Phase::Open => {
-                Some(step.to_owned())
-            }
+    pub(super) fn jwt(&self) -> Option<JwtConfig> {
+        let (kind, credential) = (self.cell.change.kind, self.cell.credential);
+        let ms = |it| RandomRange { low: it, high: it };
+        let key_files = match (kind, credential) {
+            (ChangeKind::KeyRemoved, _) => Some(JwtKeyRotationSchedule {
+                after_ms: ms(ROTATION_DELAY_MS),
+                ..Default::default()
+            }),
+            // A new key, and a file that is invalid for a moment, must change nothing.
+            (_, Credential::ProviderToken) => Some(JwtKeyRotationSchedule {
+                keep_old_ms: ms(60_000),
+                half_written_percent: self.cell.rng("keys").one_of(&[0, 50]),
+                ..Default::default()
+            }),
             _ => None,
         };
-        // The change may have ended root's token too.
-        let is_ended = self.has_jwts() || self.change.name.starts_with("auth-");
-        let needs_login = is_ended && (release.is_some() || !later.is_empty());
-        steps.extend(needs_login.then(|| ROOT_LOGIN.to_owned()));
-        steps.extend(later);
-        steps.push(format!("{MARKER},label='changed'"));
-        steps.push(format!(
-            "{MARKER},after_ms={},label='done'",
-            if is_first { 0 } else { situation.after_ms }
-        ));
-        steps.extend(release);
-        if self.phase == Phase::Open && matches!(self.call.kind, Kind::Chunks(_)) {
-            // The member catches up. A later entry then shows that it has made the change visible.
-            steps.push(format!("{ROOT_LOGIN},after_ms=500,repeat=2"));
-            steps.push(format!("{MARKER},after_ms=200,label='last'"));
-        }
-        steps
-    }
-
-    /// Returns the steps that alice's client makes as root, because a resignation needs the response to its campaign.
-    fn preparation(&self) -> Vec<String> {
-        let waits = self.phase == Phase::Open && matches!(self.call.kind, Kind::Waiter(_));
-        let numbers: &[&str] = match self.calls_twice() {
-            // A v2 watch waits as long as its key has no history.
-            true if waits && self.call.is_v2() => &["1"],
-            true => &["1", "2"],
-            false => &["2"],
-        };
-        let texts = numbers
-            .iter()
-            .map(|number| self.call.preparation.replace('#', number));
-        let mut steps = Vec::from_iter(texts.flat_map(|text| Vec::from_iter(split(&text))));
-        if waits && !self.call.is_v2() {
-            steps.extend(split(
-                "do='lease-grant',lease=3,ttl=600;do='lock',name='a/2',lease=3",
-            ));
-        }
-        if self.has_state_first() {
-            steps.extend(split(situation(self).steps));
-        }
-        let token = if self.starts_without_auth() {
-            "wait_for='root'"
-        } else {
-            "use_token_of='root'"
-        };
-        steps
-            .iter()
-            .map(|it| format!("{it},{token},member='leader'"))
-            .collect()
-    }
-
-    fn caller_steps(&self) -> Vec<String> {
-        let mut steps = self.preparation();
-        steps.push(match self.credential {
-            Credential::ProviderToken => format!(
-                "{MARKER},issue={{user='alice',provider=true,ttl_s={}}}",
-                self.jwt_ttl_s()
-            ),
-            Credential::Certificate | Credential::Password => PROBE.to_owned(),
-            _ if ["auth-enabled", "new-token", "new-user"].contains(&self.change.name) => {
-                MARKER.to_owned()
-            }
-            _ => "do='login',user='alice',password='alice-1'".to_owned(),
-        });
-        amend(
-            &mut steps,
-            "member='leader',wait_for='root',label='prepared'",
-        );
-        steps.push(if self.calls_twice() {
-            self.call_step('1', 10)
-        } else {
-            PROBE.to_owned()
-        });
-        amend(
-            &mut steps,
-            match (self.has_state_first(), self.state) {
-                (true, _) => "label='warm',after_ms=400",
-                (false, State::Joined) => "label='warm',member='leader'",
-                _ => "label='warm'",
-            },
-        );
-        let listening_ms = match self.phase {
-            Phase::Open => self.pause_ms() + situation(self).after_ms + 1_500,
-            _ => 300,
-        };
-        let mut call = self.call_step('2', listening_ms);
-        call += if self.gets_new_token() && self.call.kind != Kind::Login {
-            ",use_token_of='change'"
-        } else {
-            ""
-        };
-        steps.push(format!(
-            "{call},label='call'{}",
-            if self.has_call_first() {
-                ""
+        matches!(credential, Credential::Jwt | Credential::ProviderToken).then(|| JwtConfig {
+            method: if key_files.is_some() {
+                "EdDSA"
             } else {
-                ",wait_for='done'"
+                "HS256"
             }
-        ));
-        if (self.state, self.phase) == (State::Restarted, Phase::After) {
-            steps.push(format!("{call},after_ms=550"));
-        }
-        // A login that overlaps the change may succeed, so only a use of its token shows a race.
-        if (self.call.kind, self.phase) == (Kind::Login, Phase::Held) {
-            steps.push("do='get',key='a/k',member='leader'".to_owned());
-        }
-        steps
+            .to_owned(),
+            ttl_s: if kind == ChangeKind::TokenExpired {
+                JWT_TTL_S
+            } else {
+                300
+            },
+            key_files,
+            ..JwtConfig::default()
+        })
     }
 
-    fn call_step(&self, number: char, listening_ms: u64) -> String {
-        let listening = format!(",for_ms={listening_ms}");
+    /// Returns a put that exceeds the quota, for a member that lacks a revocation. It must raise no alarm.
+    pub(super) fn oversized_put(&self) -> Option<PlanStep> {
+        let (cell, change) = (&self.cell, self.cell.change);
+        let is_revoked = matches!(
+            change.kind,
+            ChangeKind::RoleRevoked | ChangeKind::RoleDeleted | ChangeKind::UserDeleted
+        ) && !change.is_undone;
+        let applies = is_revoked
+            && self.role == APP
+            && self.has_token()
+            && !self.is_for_etcd
+            && matches!(cell.state, State::Lagging | State::Distant);
+        let put = || {
+            PlanStep::plain(Op::put("b/k", "x".repeat(QUOTA_BYTES.into())))
+                .with_token_of(labels::TOKEN)
+        };
+        applies.then(put)
+    }
+
+    fn cluster(&self) -> ClusterSpec {
+        let needs_learner = matches!(
+            self.cell.call.name,
+            "member-add" | "member-remove" | "member-promote"
+        );
+        let mut cluster = ClusterSpec {
+            spares: if needs_learner {
+                2
+            } else {
+                u64::from(self.cell.state == State::Joined)
+            },
+            tls: self.cell.credential == Credential::Certificate,
+            signed_tokens: self.jwt(),
+            max_staleness_ms: match self.cell.staleness {
+                Staleness::Default => None,
+                Staleness::Bounded => Some(MaxStaleness::Ms(100)),
+                Staleness::Unbounded => Some(MaxStaleness::Off),
+            },
+            ..ClusterSpec::default()
+        };
+        self.configure_state(&mut cluster);
+        cluster
+    }
+
+    /// Sets what only Gatehouse has. The cell's name seeds the settings that no axis decides.
+    fn vary(&self, plan: &mut Plan) {
+        let (cell, rng) = (&self.cell, &mut self.cell.rng("settings"));
+        let is_slow = cell.state == State::CutOff && rng.chance(0.3)
+            || (cell.state, cell.staleness) == (State::Distant, Staleness::Default);
+        let has_chunks =
+            cell.phase == Phase::Open && self.calls.iter().any(|it| it.rpc == "RangeStream");
         #[rustfmt::skip]
-        let options = [
-            (matches!(self.call.kind, Kind::Stream(_)), listening.as_str()),
-            (self.keeps_stream(), ",keep_stream=true"),
-            (self.transport == Transport::Json && !self.call.is_v2(), ",json=true"),
-            (self.credential == Credential::Password, ",user='alice',password='alice-1'"),
+        let tuning = [
+            (has_chunks, "range_chunk_bytes", 1),
+            // Otherwise the entries would wait on the connection, and arrive one by one.
+            (self.catches_up_at_once(), "inflight_appends", 1),
+            // The member then starts from its store, and not from its log.
+            (cell.state == State::Restarted && rng.chance(0.7), "journal_records", 1),
+            // The member catches up one entry at a time.
+            (is_slow, "inflight_appends", 1),
+            (is_slow, "append_bytes", 1),
+            (rng.chance(0.5), "role_row_permissions", 2),
+            (rng.chance(if cell.state == State::Lagging { 0.7 } else { 0.2 }), "watch_queue_changes", 1),
         ];
-        let options = String::from_iter(options.iter().filter(|it| it.0).map(|it| it.1));
-        let step = self.call.step.replace('#', &number.to_string());
-        format!("{step},timeout_ms={TIMEOUT_MS}{options}")
+        let tuning = tuning.into_iter().filter(|it| it.0);
+        plan.tuning
+            .extend(tuning.map(|(_, name, value)| (name.to_owned(), value)));
+        plan.cluster.audit = rng.chance(0.25).then_some(AuditLevel::Reads);
+        for (name, share, chance) in [
+            ("check-to-read", 0.25, 1.0),
+            (DelayWindow::PREEMPTION, 0.1, 0.1),
+        ] {
+            let (name, ms) = (name.to_owned(), RandomRange { low: 0, high: 5 });
+            plan.windows
+                .extend(rng.chance(share).then_some(DelayWindow {
+                    name,
+                    member: None,
+                    ms,
+                    chance,
+                }));
+        }
+        plan.cluster.quota_bytes = self.oversized_put().map(|_| QUOTA_BYTES.into());
+        plan.cluster.v2_checked_by_receiver = self.is_checked_by_receiver();
+        if cell.credential == Credential::SimpleToken && !self.is_json() && rng.chance(0.05) {
+            // Without `--client-cert-auth`, a certificate names nobody.
+            (plan.cluster.tls, plan.cluster.ignores_certificate_names) = (true, true);
+            plan.clients[1].certificate = Some("root".to_owned());
+        }
+        // A restore must keep the users and roles, and end every token.
+        if cell.call.rpc == "Snapshot" && matches!(cell.state, State::Leader | State::Follower) {
+            plan.checks.push(ExtraCheck::Backups);
+        }
+    }
+
+    fn setup(&self) -> Vec<PlanStep> {
+        let (kind, is_v2) = (self.cell.change.kind, self.cell.call.is_v2());
+        let has_alice = kind != ChangeKind::NewUser;
+        let has_role = has_alice
+            && !matches!(
+                kind,
+                ChangeKind::RoleGranted | ChangeKind::AuthEnabled | ChangeKind::AuthDisabled
+            );
+        let had_password = has_alice && self.cell.rng("password").chance(0.5);
+        let first = [
+            (true, add_user("root")),
+            (
+                has_alice,
+                if had_password {
+                    Op::UserAdd {
+                        user: "alice".into(),
+                        password: "alice-0".into(),
+                    }
+                } else {
+                    add_user("alice")
+                },
+            ),
+            // Otherwise the v2 API would create this role, and give it all keys.
+            (is_v2, add_role("guest")),
+            (![APP, "root"].contains(&self.role), add_role(self.role)),
+        ];
+        let kept = Vec::from_iter(
+            self.twins
+                .kept_roles()
+                .take(if is_v2 { 1 } else { usize::MAX }),
+        );
+        let second = (kept
+            .into_iter()
+            .map(|role| (has_alice, grant_role("alice", role))))
+        .chain([
+            (has_role, grant_role("alice", self.role)),
+            (!is_v2, grant_role("root", "root")),
+        ])
+        .chain([(had_password, change_password("alice", "alice-1"))]);
+        let chosen = |ops: Vec<(bool, Op)>| {
+            together(
+                ops.into_iter()
+                    .filter(|it| it.0)
+                    .map(|it| PlanStep::plain(it.1)),
+            )
+        };
+        let twins = if is_v2 {
+            v2::setup()
+        } else {
+            self.twins.setup()
+        };
+        let enable = vec![(!self.starts_without_auth(), Op::AuthEnable {})];
+        [
+            self.state_setup(),
+            chosen(first.into()),
+            twins,
+            chosen(second.collect()),
+            chosen(enable),
+        ]
+        .concat()
+    }
+
+    fn holds(&self) -> Vec<Hold> {
+        let (cell, rng) = (&self.cell, &mut self.cell.rng("holds"));
+        let hold = |step: &str, at, until: &str, is| Hold {
+            step: step.to_owned(),
+            at,
+            until: until.to_owned(),
+            is,
+            member_of: None,
+        };
+        let mut holds = Vec::new();
+        for call in self.calls.iter().filter(|_| cell.has_call_first()) {
+            let (label, points) = (&cell.label(labels::CALL, call), call.hold_points());
+            let (stage, wait) = match (cell.phase, call.kind) {
+                (Phase::Held, _) => (
+                    CallStage::Checked,
+                    Some((
+                        rng.one_of(if *call == cell.call {
+                            &points[..1]
+                        } else {
+                            &points
+                        }),
+                        labels::DONE,
+                    )),
+                ),
+                (_, Kind::Chunks(at)) => (CallStage::Streaming, Some((at, labels::VISIBLE))),
+                _ if call.is_v2() => (CallStage::Checked, None),
+                (_, Kind::Waiter) => (CallStage::Committed, None),
+                _ => (CallStage::Answered, None),
+            };
+            holds.push(hold(labels::BEGIN, HeldAt::Arrival, label, stage));
+            holds.extend(wait.map(|(at, until)| hold(label, at, until, CallStage::Answered)));
+        }
+        holds
     }
 }

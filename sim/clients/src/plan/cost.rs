@@ -233,9 +233,12 @@ impl Plan {
     pub(super) fn peak_work(&self) -> NetworkAndDiskLoadEstimate {
         let kept_bytes = self.largest_write_bytes();
         let clients = self.clients.iter().map(|client| {
-            let steps = client.steps.iter().map(|step| {
-                NetworkAndDiskLoadEstimate::of(&step.op, kept_bytes)
-                    .times(step.when.in_flight.unwrap_or(1))
+            let steps = super::batches(&client.steps).map(|batch| {
+                batch.iter().fold(Default::default(), |sum, step| {
+                    NetworkAndDiskLoadEstimate::of(&step.op, kept_bytes)
+                        .times(step.when.in_flight.unwrap_or(1))
+                        .plus(sum)
+                })
             });
             let largest = steps.fold(
                 NetworkAndDiskLoadEstimate::default(),

@@ -45,7 +45,7 @@ impl Hold {
 pub enum HeldAt {
     /// On its way to the member.
     Arrival,
-    /// After the member has looked up the credential of a v3 call other than a login.
+    /// After the member has looked up the credential of a v3 call, or the password hash for a login.
     AfterCheck,
     /// In a delay window of the server.
     Window(ServerDelayPoint),

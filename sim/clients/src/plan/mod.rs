@@ -55,7 +55,7 @@ pub use race::{Dependency, LabelledStep, Race};
 pub use random_range::RandomRange;
 pub use read::{PlanReadError, read};
 pub use staleness::MaxStaleness;
-pub(crate) use step::DEFAULT_SESSION;
+pub(crate) use step::{DEFAULT_SESSION, batches};
 pub use step::{
     ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS, TokenForgery,
 };
@@ -357,8 +357,8 @@ fn default_liveness_key() -> String {
     "liveness".to_owned()
 }
 
-/// A client in a plan. It runs its steps in order, one call at a time, unless a step sets `in_flight` to send
-/// concurrent calls.
+/// A client in a plan. It runs its steps in order, one call at a time, unless a step sets `in_flight` or
+/// `concurrent`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientSpec {
@@ -455,6 +455,7 @@ impl ClientSpec {
     /// Returns whether `name` is the name of this client. A client that sets `copies` runs as several instances, named
     /// like `alice-1` and `alice-2`. In that case, returns whether `name` is the name of one of the instances.
     pub fn is_called(&self, name: &str) -> bool {
+        let name = gatehouse_judge::calls::planned_name(name);
         match self.copies {
             None => self.name == name,
             Some(copies) => name

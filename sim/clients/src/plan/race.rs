@@ -122,7 +122,10 @@ impl Plan {
         let (mut found, mut seen, mut pending) = (Dependency::None, BTreeSet::new(), vec![of]);
         while let Some(it) = pending.pop() {
             if it.client.name == on.client.name && it.position > on.position {
-                return Dependency::Return;
+                let mut later = it.client.steps[on.position + 1..=it.position].iter();
+                if !later.all(|step| step.when.concurrent) {
+                    return Dependency::Return;
+                }
             }
             let steps = it.client.steps[..=it.position].iter();
             for (field, label) in steps.flat_map(PlanStep::waits) {

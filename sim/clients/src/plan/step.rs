@@ -74,6 +74,10 @@ pub struct StepOptions {
     /// lease IDs, and copies of a keep-alive share one stream.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight: Option<u64>,
+    /// Whether this step begins together with the previous one, instead of after its response. It has the tokens
+    /// that the client had by then. The next step without this field waits for them all.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub concurrent: bool,
     /// Whether this watch continues the client's previous watch, as etcd's clients do. If so, this watch starts after
     /// the last event or progress notification that the previous watch received.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -132,7 +136,7 @@ pub enum TokenForgery {
 }
 
 /// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
-const OPTION_FIELDS: [&str; 19] = [
+const OPTION_FIELDS: [&str; 20] = [
     "after_ms",
     "label",
     "wait_for",
@@ -146,6 +150,7 @@ const OPTION_FIELDS: [&str; 19] = [
     "expect",
     "issue",
     "in_flight",
+    "concurrent",
     "resume",
     "json",
     "keep_stream",
@@ -251,6 +256,11 @@ fn default_revision(options: &toml::Table, op: &mut toml::Table) {
     }
 }
 
+/// Splits `steps` into the groups that run at the same time.
+pub(crate) fn batches(steps: &[PlanStep]) -> impl Iterator<Item = &[PlanStep]> {
+    steps.chunk_by(|_, next| next.when.concurrent)
+}
+
 impl PlanStep {
     /// Creates a step for `op` with default options.
     pub fn plain(op: Op) -> PlanStep {
@@ -337,6 +347,7 @@ mod tests {
                 ..ExternalJwt::default()
             }),
             in_flight: Some(5),
+            concurrent: true,
             resume: true,
             json: true,
             keep_stream: true,

@@ -214,7 +214,8 @@ impl Plan {
     /// Returns the number of calls that the clients can have in flight together.
     fn peak_calls(&self) -> u64 {
         let calls = self.clients.iter().map(|client| {
-            let in_flight = client.steps.iter().filter_map(|step| step.when.in_flight);
+            let in_flight = super::batches(&client.steps)
+                .map(|batch| batch.iter().map(|it| it.when.in_flight.unwrap_or(1)).sum());
             in_flight.max().unwrap_or(1) * client.copies.unwrap_or(1)
         });
         calls.chain(self.mirror.as_ref().map(mirrored_keys)).sum()

@@ -75,6 +75,11 @@ pub fn in_order(history: &History) -> impl Iterator<Item = Call<'_>> {
 }
 
 impl Call<'_> {
+    /// Whether the call belongs to the plan's set-up.
+    pub fn is_setup(&self) -> bool {
+        planned_name(self.client) == "setup"
+    }
+
     /// Whether this is a Watch or Observe stream that was still open when its client stopped listening.
     pub fn has_left_stream(&self) -> bool {
         let Some(Outcome::Ok(reply)) = self.outcome else {
@@ -116,7 +121,12 @@ impl fmt::Display for Call<'_> {
 /// Whether `client` is one that a plan defines. That is not so for the simulator's own clients, which set up the cluster
 /// and check its liveness, nor for a member that makes requests on behalf of a lock call.
 pub fn is_plan_client(client: &str) -> bool {
-    client != "setup" && !client.starts_with("liveness") && !client.contains(" by n")
+    planned_name(client) != "setup" && !client.starts_with("liveness") && !client.contains(" by n")
+}
+
+/// Returns the name of a client without the number that tells its concurrent calls apart, as in `alice#2`.
+pub fn planned_name(client: &str) -> &str {
+    client.split_once('#').map_or(client, |(name, _)| name)
 }
 
 /// Messages with which a client records an answer that a history cannot express.

@@ -23,7 +23,7 @@ pub(super) fn add(finding: &mut Verdict, history: &History, calls: &BTreeMap<u64
         .map(|number| &calls[number])
         .filter(|change| {
             (change.number < blamed.number || change.ended_us < blamed.ended_us)
-                && change.client != "setup"
+                && !change.is_setup()
         });
     let named_changes = others.iter().filter(|it| is_auth_change(it.op));
     let change = match named_changes.map(|it| it.number).max() {

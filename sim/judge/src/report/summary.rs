@@ -79,7 +79,7 @@ impl fmt::Display for VerdictSummary {
 /// Describes a request and its outcome. For a real cluster, it adds the error, and the lack of a token where one is needed.
 fn describe(call: &Call<'_>, is_real: bool) -> String {
     let mut line = call.request();
-    let needs_token = call.client != "setup" && !matches!(call.op, Op::Login { .. });
+    let needs_token = !call.is_setup() && !matches!(call.op, Op::Login { .. });
     if is_real && needs_token && call.token.is_none() {
         line += ", anonymous (no token)";
     }

@@ -179,7 +179,7 @@ impl<'h> RaceSubjects<'h> {
                 _ => call.ended_us <= self.calls[&blamed].ended_us,
             };
             can_matter
-                && call.client != "setup"
+                && !call.is_setup()
                 && !call.is_refused()
                 && object(call.op).is_some_and(|object| shared.contains(&object))
         });

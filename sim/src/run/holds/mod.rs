@@ -18,7 +18,8 @@ use gatehouse::window::ServerDelayPoint;
 use gatehouse_clients::environment::ClientHolds;
 use gatehouse_clients::plan::{HeldAt, LabelledStep, MemberSelector, Plan, PlanStep, TIMEOUT_MS};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind};
+use gatehouse_judge::calls::planned_name;
+use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind, Op};
 use progress::{Progress, StepProgress};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -86,7 +87,8 @@ impl Holds {
     pub(crate) fn invoked(&self, client: &str, member: u64, call: u64) {
         self.progress().open_calls.insert(call, member);
         let label = self.progress().steps.iter_mut().find_map(|(label, step)| {
-            step.sender.take_if(|sender| sender == client)?;
+            step.sender
+                .take_if(|sender| sender == planned_name(client))?;
             step.call = Some(call);
             Some(label.clone())
         });
@@ -211,6 +213,10 @@ impl Holds {
                     self.reach(&label, Milestone::AtCheck);
                     self.pass(&label, Point::Check).await;
                     self.reach(&label, Milestone::Stage(CallStage::Checked));
+                    // A login now has the state against which it compares the password.
+                    if matches!(self.step(&label).step.op, Op::Login { .. }) {
+                        self.pass(&label, Point::At(HeldAt::AfterCheck)).await;
+                    }
                 })
             }
             HoldPoint::AfterCheck(call) => {

@@ -32,6 +32,8 @@ pub struct RunDiagnostics {
     pub order: Option<ObservedOrder>,
     /// The caller's answer, if the run proves a cell of the matrix.
     pub cell_answer: Option<CellAnswer>,
+    /// The answer to each call of that cell, with the cell that is named after the call.
+    pub cell_answers: Vec<(gatehouse_clients::matrix::Cell, CellAnswer)>,
     pub(crate) call_ids: CallIds,
     /// The first reason why a condition of the run's order was given up.
     pub(crate) obstacle: Option<Obstacle>,

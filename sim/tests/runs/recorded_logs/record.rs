@@ -43,7 +43,7 @@ impl Observer for Entries {
 }
 
 pub(super) fn current_version() -> String {
-    let cells = gatehouse_sim::matrix::slice().into_iter();
+    let cells = gatehouse_sim::matrix::slice(1).into_iter();
     let mut plans = Vec::from_iter(cells.map(|cell| cell.plan()));
     for Scenario { file, plan } in scenarios::all().unwrap() {
         let is_in = |folder| file.parent().unwrap().ends_with(folder);

@@ -9,7 +9,7 @@ use crate::fuzz::ops::{
     add_user, grant_role, leased_put, login_as, password, plain_get, plain_put, plain_txn,
     revoke_role,
 };
-use crate::fuzz::steps::{after, new_client};
+use crate::fuzz::steps::{after, new_client, together};
 use crate::plan::{FaultKind, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
@@ -49,7 +49,9 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
         let mut change = Vec::from_iter(change(&name, &own, rng).into_iter().map(PlanStep::plain));
         change[0].when.label = Some(name.clone());
         steps.extend(change);
-        steps.extend([0, 1, 2].map(|session| in_session(session, call_within(&own))));
+        steps.extend(together(
+            [0, 1, 2].map(|session| in_session(session, call_within(&own))),
+        ));
         steps.push(in_session(1, call_near(&own, &mut requests, rng)));
         steps.push(in_session(1, call_of_other_service(lease, rng)));
         let (user, role) = (name.as_str().into(), name.as_str().into());

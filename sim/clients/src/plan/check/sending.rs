@@ -20,10 +20,7 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
             return invalid(field, format!("must be 1 to {IN_FLIGHT_MAX}, not {count}"));
         }
         if client.is_none() {
-            return invalid(
-                field,
-                "not allowed in set-up steps, which run one at a time",
-            );
+            return invalid(field, "not allowed in set-up steps");
         }
         if !step.can_pipeline() {
             return invalid(
@@ -41,6 +38,10 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
                 ),
             );
         }
+    }
+    if when.concurrent && (when.in_flight.is_some() || when.keep_stream || when.resume) {
+        let problem = "cannot be combined with `in_flight`, `keep_stream` or `resume`";
+        return invalid(format!("{field}, concurrent"), problem);
     }
     if when.keep_stream
         && (when.in_flight.is_some()

@@ -46,16 +46,18 @@ impl Plan {
             });
             each.sum::<u64>() * step.when.in_flight.unwrap_or(1)
         };
+        let peak = |steps: &[PlanStep]| {
+            let batches = crate::plan::batches(steps);
+            batches
+                .map(|it| it.iter().map(response_bytes).sum::<u64>())
+                .max()
+        };
         let mut sent = self.setup.iter().map(|it| bytes(&it.op)).sum::<u64>();
-        let (in_setup, mut responses) = (self.setup.iter().map(response_bytes).max(), 0);
+        let (in_setup, mut responses) = (peak(&self.setup), 0);
         for client in &self.clients {
             let (steps, copies) = (client.steps.iter(), client.copies.unwrap_or(1));
-            sent += copies
-                * steps
-                    .clone()
-                    .map(|it| bytes(&it.op) * it.calls())
-                    .sum::<u64>();
-            responses += copies * steps.map(response_bytes).max().unwrap_or(0);
+            sent += copies * steps.map(|it| bytes(&it.op) * it.calls()).sum::<u64>();
+            responses += copies * peak(&client.steps).unwrap_or(0);
         }
         let (field, responses) = ("client, steps", responses.max(in_setup.unwrap_or(0)));
         limit(field, "the steps have", all, STEPS_BYTES_MAX)?;

@@ -1,7 +1,7 @@
 //! Rejects plans whose steps deadlock by waiting for each other.
 
 use super::value::{CheckResult, invalid};
-use crate::plan::{ClientSpec, Plan, PlanStep};
+use crate::plan::{ClientSpec, Plan, PlanStep, batches};
 use std::collections::BTreeSet;
 
 impl Plan {
@@ -30,6 +30,10 @@ impl Plan {
     }
 }
 
+fn is_due(step: &PlanStep, done: &BTreeSet<&str>) -> bool {
+    step.awaited().all(|label| done.contains(label))
+}
+
 /// Detects a deadlock among steps that wait for each other, by stepping through the clients without making calls.
 ///
 /// `clients` holds each client's remaining steps, and `done` holds the labels of the finished steps. A client's next
@@ -46,19 +50,28 @@ fn advance<'p>(
     loop {
         let mut moved = false;
         for (_, steps) in clients.iter_mut() {
-            while let Some((step, rest)) = steps.split_first()
-                && step.awaited().all(|label| done.contains(label))
+            while let Some(batch) = batches(steps).next()
+                && is_due(&batch[0], done)
             {
-                done.extend(step.when.label.as_deref());
-                *steps = rest;
+                for step in batch {
+                    if let Some(label) = step.when.label.as_deref().filter(|_| is_due(step, done)) {
+                        moved |= done.insert(label);
+                    }
+                }
+                if !batch.iter().all(|step| is_due(step, done)) {
+                    break;
+                }
+                done.extend(batch.iter().filter_map(|step| step.when.label.as_deref()));
+                *steps = &steps[batch.len()..];
                 moved = true;
             }
         }
         clients.retain(|(_, steps)| !steps.is_empty());
         let (client, steps) = clients.first()?;
         if !moved {
-            let step = client.steps.len() - steps.len() + 1;
-            let mut waits = steps[0].waits();
+            let blocked = steps.iter().position(|step| !is_due(step, done))?;
+            let step = client.steps.len() - steps.len() + blocked + 1;
+            let mut waits = steps[blocked].waits();
             let (field, label) = waits.find(|(_, label)| !done.contains(label))?;
             let name = &client.name;
             return Some((format!("client \"{name}\", step {step}, {field}"), label));

@@ -1,6 +1,7 @@
 //! The `bugs` command: enables each planted bug in turn and runs plans to detect it, either the scenarios written for
-//! that bug or generated plans. It prints one row per bug that shows how the bug was detected (the "kill table").
+//! that bug, the slice of the matrix or generated plans. It prints one row per bug that shows how the bug was detected (the "kill table").
 
+mod matrix_search;
 mod random_search;
 mod row;
 mod scenario_search;
@@ -13,8 +14,10 @@ use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
+use gatehouse_sim::matrix;
 use gatehouse_sim::plan::{absent_bugs, scenarios, select_bugs};
 use row::format_row;
+use std::cell::LazyCell;
 use std::io::{self, Write};
 
 /// Executes the `bugs` command: tries to detect each planted bug named on the command line, or all of them if none is
@@ -50,12 +53,17 @@ pub(crate) fn execute(
     }
     let mut scenarios = scenarios::with_built_in();
     scenarios.retain(|it| args.adapted(&it.plan).is_ok());
+    let seed = bugs_args.seeds.given().map_or(1, |it| *it.start());
+    let slice = LazyCell::new(|| matrix::slice(seed));
     let mut exit = ExitStatus::Success;
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     let (interrupt, mut searched) = (InterruptFlag::install()?, 0);
     for bug in bugs.into_iter().take_while(|_| !interrupt.is_set()) {
+        let has_scenario = scenarios.iter().any(|it| it.plan.is_expected_to_show(bug));
         let line = if bugs_args.random {
             random_search::search(bug, bugs_args, args, &interrupt)
+        } else if bugs_args.matrix || !has_scenario {
+            matrix_search::search(bug, (&slice, seed), args, &interrupt)
         } else {
             scenario_search::search(bug, &scenarios, &bugs_args.seeds, args, &interrupt)
         };

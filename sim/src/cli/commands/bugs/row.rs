@@ -29,7 +29,7 @@ pub(super) struct BugDetectionResult {
     pub(super) seconds_to_find: Option<f64>,
     /// Number of calls in the minimised plan, or `None` if the plan was not minimised.
     pub(super) shrunk_ops: Option<u64>,
-    /// Arguments for the `replay` command that reproduce the bug. Set only for a generated plan.
+    /// Arguments for the `replay` command that reproduce the bug. Set only for a generated plan or a cell.
     pub(super) again: Option<String>,
     pub(super) sentence: Option<String>,
 }
@@ -75,7 +75,7 @@ pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> Str
     let property = line.property.as_deref().unwrap_or("the checker");
     if let Some(again) = &line.again {
         return format!(
-            "{bug}: found by {property} in {again}, after {} seeds and {seconds:.2} s\n    \
+            "{bug}: found by {property} in {again}, after {} runs and {seconds:.2} s\n    \
              {sentence}\n    again: {} replay {again} --bug {bug}",
             line.runs, args.program
         );

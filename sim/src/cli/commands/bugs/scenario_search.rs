@@ -24,7 +24,10 @@ pub(super) fn search(
     let start = Instant::now();
     let options = args.brief_options(Some(bug));
     let mut work = Vec::new();
-    for scenario in scenarios_for(bug, scenarios) {
+    for scenario in scenarios
+        .iter()
+        .filter(|it| it.plan.is_expected_to_show(bug))
+    {
         for seed in seeds(seed_args, scenario) {
             work.push(RunSpec {
                 plan: Arc::clone(&scenario.plan),
@@ -51,17 +54,6 @@ pub(super) fn search(
         median_runs_to_find: median_runs_to_find(&detected),
         seconds_to_find: seconds,
         ..BugDetectionResult::new(bug, found)
-    }
-}
-
-/// Returns the scenarios that were written to detect `bug`. If there is none, returns all scenarios.
-fn scenarios_for(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
-    let shows = |scenario: &&Scenario| scenario.plan.is_expected_to_show(bug);
-    let chosen: Vec<&Scenario> = scenarios.iter().filter(shows).collect();
-    if chosen.is_empty() {
-        scenarios.iter().collect()
-    } else {
-        chosen
     }
 }
 

@@ -47,9 +47,9 @@ pub(crate) fn execute(
         return Ok(ExitStatus::Success);
     }
     let options = args.options(single_bug(args, "matrix")?);
-    let spec = |cell: &Cell, brief| RunSpec {
+    let spec = |cell: &Cell, seed, brief| RunSpec {
         plan: args.plan_of(cell).into(),
-        seed: command.seed,
+        seed,
         options: RunOptions {
             brief,
             ..options.clone()
@@ -63,7 +63,7 @@ pub(crate) fn execute(
     ReportDirectory::new(args.report.clone())?;
     let bug = options.bug.map(|bug| bug.slug());
     let record = ShardRecord::begin(&selection_name(command), command.shard, args, bug)?;
-    run_cells(&cells, &spec, &mut results, args, out)?;
+    run_cells(&cells, command.seed, &spec, &mut results, args, out)?;
     let (exit, verdict) = (results.exit_status(), results.verdict(command.seed));
     if let Some(record) = record {
         let kind = match exit {
@@ -81,17 +81,17 @@ pub(crate) fn execute(
         return Ok(exit);
     }
     if let Some((example, common)) = results.example().zip(results.common()) {
-        let (run, history) = store(&spec(&example.cell, false), args)?;
+        let (run, history) = store(&spec(&example.cell, example.seed, false), args)?;
         print_wrapped(out, common)?;
         let replay = format!("{}:{}", run.scenario, run.seed);
         describe_run(out, &run, &replay, history.as_deref(), args, false)?;
     }
     let passed = results.cells.iter().filter(|it| !it.has_failed());
-    let unproved = passed.filter_map(|it| Some((it.cell, it.answer.as_ref().err()?)));
-    for (cell, reason) in unproved.take(UNPROVED_SHOWN_MAX) {
+    let unproved = passed.filter_map(|it| Some((it, it.answer.as_ref().err()?)));
+    for (it, reason) in unproved.take(UNPROVED_SHOWN_MAX) {
         print_wrapped(
             out,
-            format_args!("{}:{}: undecided: {reason}", cell.name(), command.seed),
+            format_args!("{}:{}: undecided: {reason}", it.cell.name(), it.seed),
         )?;
     }
     writeln!(out, "page: {}\n{verdict}", page.display())?;
@@ -108,10 +108,12 @@ fn selection_name(command: &MatrixArgs) -> String {
     format!("matrix-{selection}-{}", command.seed)
 }
 
-/// Runs `cells` until they are done or the command is interrupted. `spec` returns the run of a cell, brief or not.
+/// Runs `cells` until they are done or the command is interrupted. A cell that `seed` does not prove gets the next seed too.
+/// `spec` returns the run of a cell with a seed, brief or not.
 fn run_cells(
     cells: &[Cell],
-    spec: &(impl Fn(&Cell, bool) -> RunSpec + Sync),
+    seed: u64,
+    spec: &(impl Fn(&Cell, u64, bool) -> RunSpec + Sync),
     results: &mut Results,
     args: &ValidatedArgs,
     out: &mut impl Write,
@@ -122,12 +124,18 @@ fn run_cells(
     );
     let mut progress = ProgressDisplay::new(cells.len(), None, jobs, args.log.is_some());
     let (mut failed, mut written) = (0, Ok(()));
-    let mut add = |run: FinishedRun| -> Result<(), CommandError> {
-        let mut result = CellResult::of(cells[results.cells.len()], &run);
+    let mut add = |mut run: FinishedRun| -> Result<(), CommandError> {
+        let cell = cells[results.cells.len()];
+        // A planted bug can keep many cells from being proved.
+        if results.bug.is_none() && CellResult::of(cell, &run).word() == "unproved" {
+            let again = spec(&cell, seed.wrapping_add(1), true);
+            run = gatehouse_sim::run::run(&again.plan, again.seed, &again.options);
+        }
+        let mut result = CellResult::of(cell, &run);
         let mut history = None;
         failed += usize::from(result.has_failed());
         if result.has_failed() && failed <= STORED_MAX || results.cells.is_empty() {
-            history = store(&spec(&result.cell, false), args)?.1;
+            history = store(&spec(&cell, run.seed, false), args)?.1;
         } else {
             run_log::append(&args.report, &run, None)?;
         }
@@ -145,7 +153,7 @@ fn run_cells(
     };
     run_each(
         cells.len(),
-        |it| spec(&cells[it], true),
+        |it| spec(&cells[it], seed, true),
         args.jobs,
         |run| {
             written = add(run);
@@ -186,26 +194,33 @@ fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, Comma
         );
         return Err(CommandError::Usage(problem));
     }
-    let is_given = |value: &&str| command.filter.iter().any(|it| it == value);
-    let is_filtered = values.map(|all| all.iter().any(is_given));
-    let mut cells = matrix::all_that(|cell| {
-        args.etcd.is_none() || args.adapted(&cell.plan_for_etcd().into()).is_ok()
-    });
-    if !command.all && command.filter.is_empty() {
-        cells = matrix::slice_of(cells);
-    }
-    cells.retain(|cell| {
-        cell.values()
-            .iter()
-            .zip(is_filtered)
-            .all(|(value, is_filtered)| !is_filtered || is_given(value))
-    });
-    if cells.is_empty() {
-        let filter = command.filter.join(" ");
-        return Err(CommandError::Usage(format!(
-            "no cell has the values {filter}. Either that cannot occur, or the rotation of the credential, transport and \
-             staleness has not chosen it. `run` with a full name runs such a cell, or says why it cannot occur"
-        )));
+    let can_run = |cell: &Cell| {
+        // Only some releases have RangeStream.
+        let is_adapted = || args.adapted(&cell.plan_for_etcd().into()).is_ok();
+        args.etcd.is_none() || cell.suits_etcd() && (cell.call.rpc != "RangeStream" || is_adapted())
+    };
+    let cells = match command.all || !command.filter.is_empty() {
+        true => matrix::select(command.seed, &command.filter, can_run),
+        false => matrix::slice_that(command.seed, can_run),
+    };
+    let is_used = |value: &&String| cells.iter().any(|it| it.values().contains(&value.as_str()));
+    let unused = Vec::from_iter(command.filter.iter().filter(|it| !is_used(it)).cloned());
+    if !unused.is_empty() {
+        let (unused, others) = (
+            unused.join(" "),
+            if cells.is_empty() {
+                ""
+            } else {
+                " beside the others"
+            },
+        );
+        let problem = format!(
+            "no cell has the values {unused}{others}. `run` with the full name of a cell says why it cannot occur"
+        );
+        if cells.is_empty() {
+            return Err(CommandError::Usage(problem));
+        }
+        let _ = writeln!(std::io::stderr(), "note: {problem}");
     }
     let shard = (1..)
         .zip(cells)

@@ -8,15 +8,16 @@ use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::{CellAnswer, FinishedRun};
 
-/// Share of the cells that may prove nothing, as for generated plans.
-const UNPROVED_PERCENT_MAX: usize = 1;
-
 pub(super) struct CellResult {
     pub(super) cell: Cell,
+    pub(super) seed: u64,
     /// The status of its verdict. A cell that has broken no rule but proves nothing has succeeded.
     pub(super) status: ExitStatus,
     /// The caller's answer, or else the reason why the cell is not proved.
     pub(super) answer: Result<CellAnswer, String>,
+    /// The answers to the other calls of the cell.
+    pub(super) other_answers: Vec<(Cell, CellAnswer)>,
+    decisions: u64,
     /// File name of the run's page, if there is one.
     pub(super) page: Option<String>,
 }
@@ -30,6 +31,9 @@ impl CellResult {
         };
         CellResult {
             cell,
+            seed: run.seed,
+            other_answers: run.notes.cell_answers.iter().skip(1).copied().collect(),
+            decisions: run.auth_decisions(),
             status,
             answer: (run.notes.cell_answer).ok_or_else(|| verdict.sentence.clone()),
             page: None,
@@ -44,10 +48,16 @@ impl CellResult {
         match self.answer {
             _ if self.has_failed() => "failed",
             Err(_) => "unproved",
-            Ok(CellAnswer::Allowed) => "allowed",
-            Ok(CellAnswer::Denied) => "denied",
-            Ok(_) => "unavailable",
+            Ok(answer) => word(answer),
         }
+    }
+}
+
+pub(super) fn word(answer: CellAnswer) -> &'static str {
+    match answer {
+        CellAnswer::Allowed => "allowed",
+        CellAnswer::Denied => "denied",
+        _ => "unavailable",
     }
 }
 
@@ -76,14 +86,15 @@ impl Results {
 
     /// Says what the failing cells have in common, if there are any.
     pub(super) fn common(&self) -> Option<String> {
-        let cells = self.cells.iter().map(|it| (it.cell, it.has_failed()));
+        let decided = self.cells.iter().filter(|it| it.word() != "unproved");
+        let cells = decided.map(|it| (it.cell, it.has_failed()));
         self.example()
             .map(|_| common::describe(&Vec::from_iter(cells)))
     }
 
     pub(super) fn exit_status(&self) -> ExitStatus {
         let is_complete = self.cells.len() == self.planned;
-        let is_proved = self.count("unproved") * 100 <= self.planned * UNPROVED_PERCENT_MAX;
+        let is_proved = self.count("unproved") == 0;
         match self.bug {
             _ if self.planned == 0 => ExitStatus::Success,
             Some((_, true)) => ExitStatus::Success,
@@ -110,9 +121,10 @@ impl Results {
         };
         let [failed, unproved, denied, allowed, unavailable] =
             ["failed", "unproved", "denied", "allowed", "unavailable"].map(|it| self.count(it));
+        let decisions: u64 = self.cells.iter().map(|it| it.decisions).sum();
         format!(
             "{word}: {cells} with seed {seed}; {failed} failed, {unproved} not proved; the caller was denied in {denied}, \
-             allowed in {allowed}, and got Unavailable in {unavailable}"
+             allowed in {allowed}, and got Unavailable in {unavailable}; {decisions} auth decisions were judged"
         )
     }
 }
