@@ -159,8 +159,9 @@ impl CellRun<'_> {
 
     fn answer(&self, cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
         let lacks_quorum = matches!(cell.state, State::CutOff | State::Deposed | State::Lossy);
+        let is_etcd = self.history.header.etcd.is_some();
         // Without a quorum, etcd has many errors, and some of its calls wait as long as their client does.
-        let is_excused = lacks_quorum && self.history.header.etcd.is_some();
+        let is_excused = lacks_quorum && is_etcd;
         let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
         match call.outcome {
             Some(Outcome::Ok(_)) if !is_stream || call.has_left_stream() => Ok(CellAnswer::Allowed),
@@ -170,6 +171,8 @@ impl CellRun<'_> {
                     _ if is_cancelled || reply.stream_error.is_some() => Ok(CellAnswer::Denied),
                     // `docs/auth.md`: "A watch stream also fails with `Unavailable` if its member catches up by installing a snapshot".
                     state if state == State::CaughtUp || is_excused => Ok(CellAnswer::Unavailable),
+                    // etcd ends an Observe stream without an error if it denies the caller.
+                    _ if is_etcd && !call.op.is_watch() => Ok(CellAnswer::Denied),
                     _ => Err("ended without a reason".to_owned()),
                 }
             }

@@ -25,9 +25,9 @@ impl MemberAtMoment {
         let mut it = MemberAtMoment::default();
         // The entry of the change lies after the first of these indices, and not after the second.
         let (mut before, mut after, mut applied, mut installed) = (0, 0, 0, 0);
-        // The start of etcd is recorded only if a fault causes it.
+        // The start of etcd is recorded only if a fault causes it, which it does not for the first three members.
         let is_etcd = history.header.etcd.is_some();
-        it.starts += u64::from(is_etcd);
+        it.starts += u64::from(is_etcd && own <= 3);
         let is_expiry =
             |what: &_| matches!(what, HistoryEventKind::Applied(it) if it.kind == "token-expire");
         let mut later = history.events.iter().skip(begin.sent);
