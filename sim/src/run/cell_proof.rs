@@ -20,15 +20,17 @@ pub(super) fn gap(plan: &Plan, history: &History, notes: &mut RunDiagnostics) ->
         return None;
     }
     let all = calls::read(history);
-    let proof = labelled_calls(&cell, plan, &all, notes).and_then(|labelled| {
-        let run = CellRun {
-            cell,
-            plan,
-            history,
-            labelled,
-        };
-        run.prove(notes)
-    });
+    let proof = labelled_calls(&cell, plan, &all, notes, history.header.etcd.is_some()).and_then(
+        |labelled| {
+            let run = CellRun {
+                cell,
+                plan,
+                history,
+                labelled,
+            };
+            run.prove(notes)
+        },
+    );
     // The proof has looked at every step, and a denial is no sign of a mistake here.
     notes.untested.clear();
     match proof {
@@ -47,6 +49,7 @@ fn labelled_calls<'r>(
     plan: &'r Plan,
     all: &BTreeMap<u64, Call<'r>>,
     notes: &RunDiagnostics,
+    is_etcd: bool,
 ) -> Result<BTreeMap<&'r str, Call<'r>>, String> {
     let mut labelled = BTreeMap::new();
     for (finished, _) in &notes.steps {
@@ -54,7 +57,7 @@ fn labelled_calls<'r>(
         let step = &client.steps[finished.step];
         let call = finished.call.and_then(|it| all.get(&it));
         let outcome = call.and_then(|it| it.outcome);
-        if must_work(cell, &client.name, step) && !outcome.is_some_and(has_worked) {
+        if must_work(cell, &client.name, step, is_etcd) && !outcome.is_some_and(has_worked) {
             let result = outcome.map_or("skipped".to_owned(), words::outcome);
             return Err(format!(
                 "the step {} was {result}",
@@ -66,11 +69,13 @@ fn labelled_calls<'r>(
     Ok(labelled)
 }
 
-fn must_work(cell: &Cell, client: &str, step: &PlanStep) -> bool {
+fn must_work(cell: &Cell, client: &str, step: &PlanStep, is_etcd: bool) -> bool {
     let mut awaited = step.awaited();
     match step.when.label.as_deref() {
         _ if matches!(step.op, Op::Health { .. }) => false,
         Some(labels::BEFORE | labels::AFTER) => false,
+        // Some releases of etcd allow these calls only to root.
+        Some("warm-status" | "warm-auth-status") if is_etcd => false,
         Some(label) if label.starts_with(labels::WARM) => cell.has_warm_up(),
         _ => client == "admin" || awaited.any(|it| it == labels::ROOT),
     }

@@ -26,7 +26,7 @@ pub mod labels {
     pub const PREPARED: &str = "prepared";
     /// A member restarts or joins before the calls.
     pub const START: &str = "start";
-    /// That member has caught up.
+    /// Root reads at the member that has restarted or joined.
     pub const SERVING: &str = "serving";
     /// The call, made before the change. Each other call of the cell has this label, a hyphen and its name.
     pub const WARM: &str = "warm";

@@ -28,7 +28,7 @@ const LONG_KEYS: [&str; 2] = [
 ];
 
 #[rustfmt::skip]
-const GRANTS: [(&str, GrantKind, &str, &str); 17] = [
+const GRANTS: [(&str, GrantKind, &str, &str); 18] = [
     (APP,    Readwrite, APP_RANGE.0, APP_RANGE.1),
     // The same start as the main range.
     (APP,    Read,      APP_RANGE.0, ""),
@@ -47,6 +47,8 @@ const GRANTS: [(&str, GrantKind, &str, &str); 17] = [
     ("app2", Write,     "r/w", ""),
     ("app2", Readwrite, "r0", ""),
     ("app2", Write,     "w/", "w0"),
+    // Only the first key of some written ranges can be read.
+    ("app2", Read,      "w/a", ""),
     ("app2", Read,      "y", "\0"),
     // The gap between the ranges of the other two roles.
     ("App",  Readwrite, "c/", "c0"),

@@ -18,7 +18,7 @@ use crate::cli::progress::ProgressDisplay;
 use crate::cli::report_directory::{ReportDirectory, write_plan};
 use crate::cli::run_log;
 use gatehouse_check::file_error::with_path;
-use gatehouse_clients::matrix::{self, Cell};
+use gatehouse_clients::matrix::{self, Cell, State};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use results::{CellResult, Results};
@@ -197,7 +197,12 @@ fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, Comma
     let can_run = |cell: &Cell| {
         // Only some releases have RangeStream.
         let is_adapted = || args.adapted(&cell.plan_for_etcd().into()).is_ok();
-        args.etcd.is_none() || cell.suits_etcd() && (cell.call.rpc != "RangeStream" || is_adapted())
+        args.etcd.as_ref().is_none_or(|etcd| {
+            // etcd 3.5 sends a snapshot only to a member that lacks 5,000 entries.
+            let has_state =
+                cell.state != State::CaughtUp || !etcd.description().version.starts_with("3.5.");
+            cell.suits_etcd() && has_state && (cell.call.rpc != "RangeStream" || is_adapted())
+        })
     };
     let cells = match command.all || !command.filter.is_empty() {
         true => matrix::select(command.seed, &command.filter, can_run),
