@@ -51,7 +51,9 @@ impl CellPlanner {
             is_auth_on: !cell.change.switches_auth() && cell.call.name != "auth-disable",
             may_be_privileged: self.role == "gatehouse:maintain" || is_alice && self.role == "root",
             has_backups: cell.call.rpc != "Snapshot",
-            has_queues: cell.change.kind != ChangeKind::ClusterForced,
+            // The timeout of an Observe call in the JSON gateway would end a kept stream.
+            has_queues: cell.change.kind != ChangeKind::ClusterForced
+                && !(cell.keeps_stream() && self.is_json()),
             has_range_stream: !self.is_for_etcd && !self.is_json(),
             has_sessions: is_alice,
         }
@@ -189,6 +191,11 @@ impl CellPlanner {
 
     /// Sets the transport and the timeout.
     fn finish(&self, mut steps: Vec<PlanStep>) -> Vec<PlanStep> {
+        // A held call may begin to wait for a quorum only after the expiry.
+        let cell = &self.cell;
+        let waits_twice =
+            cell.change.is_timed() && (cell.state, cell.phase) == (State::CutOff, Phase::Held);
+        let timeout_ms = TIMEOUT_MS + EXPIRY_MS * u64::from(waits_twice);
         for step in &mut steps {
             step.when.json = self.is_json() && step.has_json_form();
             // The JSON gateway does not confirm an Observe call on an election without a leader.
@@ -197,7 +204,7 @@ impl CellPlanner {
                 && matches!(step.op, Op::Observe { .. });
             step.when
                 .timeout_ms
-                .get_or_insert(if is_unconfirmed { 100 } else { TIMEOUT_MS });
+                .get_or_insert(if is_unconfirmed { 100 } else { timeout_ms });
         }
         steps
     }
