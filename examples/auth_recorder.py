@@ -87,9 +87,18 @@ def run(
     The user must have no access at first. `read` returns whether it was allowed. It gets the keyword `node` if there
     are `nodes`, and `token` if there is a `login`, which returns one. `logout(token)` invalidates that token.
     After access has ended, reading goes on for `settle` seconds, and for enough calls to reach `backends` servers
-    behind each node. By default there are 5 rounds, and up to 40 if reads are slow. In one more round, reading goes on
+    behind each node. By default there are 5 rounds, or 20 to 40 if reads are slow. In one more round, reading goes on
     for `max_lag` seconds, in which a lagging replica may replay the grant. `max_lag=0` leaves out that round.
 
+    `read` may also raise `Denied`. After the first read at each node, any other exception is an unknown outcome. A token
+    that stops working, or never follows a grant, is replaced, also after a revocation. Its denials are recorded with the
+    error `outdated-token`, which the checker ignores.
+
+    Access has ended after five denials in a row for each backend, which miss a given server in under 1 % of cases. With
+    eight backends, a bound that is shorter than thirty reads can pass by chance. Each token uses twice as many threads as
+    there are backends.
+
+    Returns the completed `rounds`, the `longest_delay` in seconds, and the reason why the run `gave_up`, if it did.
     The run gives up if a change takes over `timeout` seconds to hold, and the history then cannot pass. With a path or
     an open file as `history`, that raises `GaveUp`. Without one, the history goes to standard output, and the reason to
     standard error.
