@@ -46,40 +46,9 @@
 //!
 //! # Signatures
 //!
-//! | cause | signatures |
-//! |---|---|
-//! | access to keys without permission | `kv/permission`, `kv/prev-kv`, `kv/read-without-access`, `put/lease`, `txn/nested`, `txn/prev-kv`, `txn/lease`, `lock/permission`, `watch/permission`, `watch/open-ended`, `watch/outlives-permission` |
-//! | access to leases without permission | `lease/anonymous`, `lease/unreadable-key`, `lease-revoke/keys`, `lease-keep-alive/keys`, `lease-time-to-live/keys`, `leases/keys` |
-//! | administration without permission | `cluster-info/anonymous`, `compact/permission`, `alarm/permission`, `membership/permission`, `snapshot/permission`, `maintenance/permission`, `auth/permission` |
-//! | wrong logins, tokens and denials | `login/wrong-result`, `login/wrong-result/accepted`, `login/wrong-result/rejected`, `token/invalid-accepted`, `token/valid-rejected`, `token/old-auth-revision`, `permission/wrongly-denied` |
-//! | no order of the calls explains the responses | `order/none`, `order/none/stale-read`, `order/none/lost-write`, `order/none/uncommitted-write`, `order/none/unrequested-write`, `order/none/rejected-write-applied`, `order/none/wrong-response` |
-//! | wrong watches | `watch/event-outside-range`, `watch/wrong-events`, `watch/wrong-end`, `watch/wrong-progress`, `watch/wrong-response` |
-//! | wrong leases and locks | `lease/wrong-keys`, `lease/reported-gone`, `lease/reported-live`, `lease/wrong-list`, `lease/wrong-ttl`, `lease/expired-early`, `lease/overdue`, `kv/missing-lease`, `lock/wrong-holder` |
-//! | other | `call/wrong-header`, `call/wrong-error`, `call/unanswered`, `members/disagree`, `members/wrong-response`, `member/crash`, `cluster/stuck`, `plan/unmet-expectation` |
-//!
-//! A signature can end in further parts, called *details*. For example, `token/invalid-accepted/kv/simple/expired`
-//! means that a key-value call was accepted with a simple token that had expired.
-//!
-//! | signature | details that can follow it |
-//! |---|---|
-//! | `token/invalid-accepted`, `call/…`, `order/none/wrong-response` | the kind of call: `kv`, `watch`, `lease`, `lock`, `auth`, `cluster-info`, `membership` or `maintenance` |
-//! | `token/invalid-accepted/…` | the kind of token (`simple` or `jwt`), then why it was invalid: `password-changed`, `user-deleted`, `auth-disabled`, `expired` or `forged` |
-//! | `token/valid-rejected` | `jwt` for a JWT. For a simple token, whether the rejecting member had applied the login that issued the token: `login-not-applied` (the login was its next entry to apply), `far-behind` (it had not applied earlier entries either), `login-applied`, or `login-in-snapshot` (it received the login in a snapshot) |
-//! | `watch/wrong-events` | a lost event: `missing-put` or `missing-deletion`, then `compacted` if its revision was compacted |
-//! | `watch/wrong-events` | an event that was delivered but is wrong: `before-start` (older than the start revision), `out-of-order`, `unexpected` (not the event that the committed log calls for) or `previous-value` (wrong `prev_kv`) |
-//! | `watch/wrong-progress` | the progress notification arrived before events that it should have followed (`before-events`), went back to an earlier revision (`out-of-order`), or named a future revision (`unexpected`) |
-//! | `watch/wrong-response` | `duplicate-id` (two open watches share an ID); `not-open` (events for a watch that is not open); `not-cancelled` (the member did not confirm a cancel request); `compact-revision` (no compaction happened at the reported revision); `header` (wrong revision in the header); `metadata` (an event has the wrong creation revision, version or lease) |
-//! | `watch/wrong-events/…`, `watch/wrong-progress`, `watch/wrong-end` | `overdue`: the watch stayed open, but a response that was due never came |
-//! | `kv/read-without-access` | the read saw the data as it was after access was revoked (`revoked`), after authentication was enabled (`auth-enabled`), or before access was granted (`before-grant`) |
-//! | `members/wrong-response` | a membership change or MoveLeader was wrongly `accepted` or `rejected`; the `list` of members or the `alarms` were wrong; or a field of Status was: `id`, `leader`, `term`, `index`, `learner`, `size` or `quota`; or the `hash` from HashKV was |
-//! | `lease/wrong-keys` | `missing-key`: an attached key is not listed |
-//! | `lease/wrong-ttl`, `lease/overdue` | `checkpoint-lost`: the lease had more time than its checkpoint leaves; `checkpoint-missing` (only after `lease/overdue`): a checkpoint was due, and not made |
-//! | `order/none/wrong-response/kv` | `low-revision`: the response has a lower revision than the cluster had reached |
-//! | `order/none/rejected-write-applied` | `unreadable-revision`: the write is in a transaction that had to be rejected, because it also reads a compacted or future revision |
-//! | `watch/wrong-…` | `after-snapshot`: the member installed a snapshot during the watch |
-//! | `token/…`, or any finding about a wrong denial or an accepted invalid token | `after-snapshot`: the member has installed a snapshot since it started |
-//! | a wrong response about a lease, `lease/expired-early` | `after-fault`: the call (for `lease/expired-early`, the lease's lifetime) overlapped a fault or the recovery from one |
-//! | `member/crash` | the function in which the member crashed, or words from its fatal log message; `out-of-memory` (the member needed over 1 GiB); `hang` (the member did not block for 10 CPU-seconds, or waited 10 s in a system call) |
+//! A signature names a cause, and can end in further parts, called *details*. For example,
+//! `token/invalid-accepted/kv/simple/expired` means that a key-value call was accepted with a simple token that had
+//! expired. [`explain_signatures`] returns all of them with their meanings, and `gatehouse-sim signatures` prints them.
 //!
 //! # Example
 //!
@@ -103,6 +72,9 @@
 //! ```
 
 pub use crate::record::RuleSet;
-pub use crate::report::causes::{PLAN, STUCK, covers, is_known_signature};
+pub use crate::report::causes::{PLAN, STUCK, covers};
 pub use crate::report::crash::{CRASH, crash_finding};
+pub use crate::report::signatures::{
+    SignatureDetail, SignatureMeaning, explain_signatures, is_known_signature,
+};
 pub use crate::report::tolerances::ToleratedServerBehaviour;

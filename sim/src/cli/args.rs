@@ -135,6 +135,13 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
+    /// Lists the signatures of findings on etcd and on real clusters, with their meanings
+    Signatures {
+        /// Explains only this signature, or those that begin with it, such as token [default: all signatures]
+        signature: Option<String>,
+        #[command(flatten)]
+        output: OutputOptions,
+    },
     /// Checks stored histories, recorded by this simulator or by Jepsen
     Check {
         /// History files, or directories that contain them
@@ -332,7 +339,8 @@ impl SimulatorArgs {
             Some(
                 SimulatorCommand::Check { output, .. }
                 | SimulatorCommand::Report { output, .. }
-                | SimulatorCommand::Scenarios { output, .. },
+                | SimulatorCommand::Scenarios { output, .. }
+                | SimulatorCommand::Signatures { output, .. },
             ) => (None, None, None, output),
         };
         let etcd = match &self.command {

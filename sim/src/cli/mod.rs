@@ -23,7 +23,7 @@ use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
     ExitStatus, bugs, check, explore, fuzz, matrix, mutant_worker, replay, report, run, scenarios,
-    shrink, twice, why,
+    shrink, signatures, twice, why,
 };
 use error::CommandError;
 use gatehouse_check::closed_stdout;
@@ -187,6 +187,9 @@ fn dispatch(
         }) => check::execute(&histories, &jepsen, &checked, out),
         Some(SimulatorCommand::Scenarios { export, .. }) => {
             scenarios::execute(export.as_deref(), &checked, out)
+        }
+        Some(SimulatorCommand::Signatures { signature, .. }) => {
+            signatures::execute(signature.as_deref(), &checked, out)
         }
         Some(SimulatorCommand::MutantWorker) => mutant_worker::execute(out),
         Some(SimulatorCommand::Report { run, jepsen, .. }) => {

@@ -304,7 +304,7 @@ fn check_ignored(name: &str) -> Result<(), EtcdBuildError> {
     let problem = if [CRASH, STUCK].iter().any(ends_run) {
         "this finding cannot be ignored, because it hides others"
     } else if !is_known_signature(name) {
-        "no finding has this signature; docs/testing-etcd.md lists them"
+        "no finding has this signature; the command `signatures` lists them"
     } else {
         return Ok(());
     };

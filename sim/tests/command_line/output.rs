@@ -126,3 +126,39 @@ fn stuck_run_names_its_open_calls_and_what_they_wait_for() {
         ],
     );
 }
+
+#[test]
+fn signatures_are_listed_with_their_meanings() {
+    let report = tempfile::tempdir().unwrap();
+    let all = simulate(report.path(), &["signatures", "--format", "json"]);
+    let mut names = Vec::new();
+    for line in stdout(&all).lines() {
+        let entry: serde_json::Value = serde_json::from_str(line).unwrap();
+        let details = entry["details"].as_array().unwrap();
+        for explained in details.iter().chain([&entry]) {
+            assert!(
+                explained["meaning"].as_str().unwrap().contains(' '),
+                "{line}"
+            );
+        }
+        names.push(entry["signature"].as_str().unwrap().to_owned());
+    }
+    for name in ["kv/permission", "member/crash", "cluster/stuck"] {
+        assert!(names.iter().any(|it| it == name), "{name}");
+    }
+
+    let misspelt = simulate(report.path(), &["signatures", "token/valid"]);
+    assert_eq!(misspelt.status.code(), Some(2));
+    assert_has(&stderr(&misspelt), &["no finding has the signature"]);
+}
+
+#[test]
+fn manual_shows_what_signatures_prints() {
+    let manual = include_str!("../../../docs/testing-etcd.md");
+    let (_, example) = manual.split_once("$ cargo run -- signatures ").unwrap();
+    let (example, _) = example.split_once("```").unwrap();
+    let (signature, shown) = example.split_once('\n').unwrap();
+    let report = tempfile::tempdir().unwrap();
+    let printed = simulate(report.path(), &["signatures", signature]);
+    assert_eq!(stdout(&printed), shown);
+}

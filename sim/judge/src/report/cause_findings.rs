@@ -217,7 +217,7 @@ fn lack_of_progress(history: &History, ending: &Verdict) -> Option<Verdict> {
         }
         None => (ending.kind == VerdictKind::Stuck).then(|| Verdict {
             signature: causes::STUCK.to_owned(),
-            cause_headline: "the cluster stopped serving".to_owned(),
+            cause_headline: causes::STUCK_HEADLINE.to_owned(),
             impact: Some(ViolationImpact::NoProgress),
             ..ending.clone()
         }),

@@ -11,6 +11,9 @@ pub const PLAN: &str = "plan";
 /// Signature of a cluster that has stopped serving.
 pub const STUCK: &str = "cluster/stuck";
 
+/// Meaning of [`STUCK`].
+pub(crate) const STUCK_HEADLINE: &str = "the cluster stopped serving";
+
 /// The cause of a violation, such as a missing permission check in nested transactions. It holds the fields of a
 /// reported [finding](crate::verdict::Verdict) that do not depend on the particular history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +62,7 @@ impl From<ViolationCause> for DetailedCause {
 }
 
 impl DetailedCause {
-    /// Appends `detail`, which must be listed in [`DETAILS`].
+    /// Appends `detail`, which must be declared in [`signatures`](super::signatures).
     pub(crate) fn with(mut self, detail: &'static str) -> DetailedCause {
         self.signature.extend(["/", detail]);
         self
@@ -70,57 +73,10 @@ impl DetailedCause {
     }
 }
 
-const CALLS: &str = "kv watch lease lock cluster-info membership maintenance auth";
-
-/// The details that can follow a signature. Each element lists the alternatives for one place, which can be missing if it
-/// begins with `?`. `docs/testing-etcd.md` explains them.
-#[rustfmt::skip]
-pub(crate) const DETAILS: &[(&str, &[&str])] = &[
-    ("token/invalid-accepted", &[CALLS, "simple jwt", "? password-changed user-deleted auth-disabled expired forged"]),
-    ("token/valid-rejected", &["? jwt login-not-applied far-behind login-in-snapshot login-applied"]),
-    ("call", &[CALLS]),
-    ("kv/read-without-access", &["revoked auth-enabled before-grant"]),
-    ("order/none/wrong-response", &[CALLS, "? low-revision"]),
-    ("order/none/rejected-write-applied", &["unreadable-revision"]),
-    ("watch/wrong-events", &["missing-put missing-deletion before-start out-of-order unexpected previous-value", "? compacted", "? overdue"]),
-    ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),
-    ("watch/wrong-response", &["duplicate-id refusal-id not-open not-cancelled compact-revision header metadata"]),
-    ("watch/wrong-end", &["? overdue"]),
-    ("members/wrong-response", &["accepted rejected list alarms id leader term index learner size quota hash"]),
-    ("lease/wrong-keys", &["? missing-key"]),
-    ("lease/wrong-ttl", &["? checkpoint-lost"]),
-    ("lease/overdue", &["? checkpoint-lost checkpoint-missing"]),
-];
-
-/// The details that can end any signature.
-const CONTEXTS: &str = "after-snapshot after-fault during-alarm";
-
 /// Returns whether `prefix` is `signature`, or its beginning up to a slash.
 pub fn covers(prefix: &str, signature: &str) -> bool {
     let rest = signature.strip_prefix(prefix);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-/// Returns whether `name` is spelt like a signature of [`live`](crate::live), or like a prefix that [`covers`] one.
-pub fn is_known_signature(name: &str) -> bool {
-    ALL.iter().any(|cause| {
-        let details = name.strip_prefix(cause.signature);
-        let details = details.and_then(|details| details.strip_prefix('/'));
-        covers(name, cause.signature) || details.is_some_and(|it| can_follow(cause, it))
-    })
-}
-
-fn can_follow(cause: &ViolationCause, details: &str) -> bool {
-    let listed = DETAILS.iter().find(|(it, _)| covers(it, cause.signature));
-    let places = listed.map_or(&[][..], |(_, places)| places);
-    let mut details = details.split('/').peekable();
-    for place in places.iter().chain([&CONTEXTS]) {
-        let is_listed = |detail: &&str| *detail != "?" && place.split(' ').any(|it| it == *detail);
-        if details.next_if(is_listed).is_none() && !place.starts_with('?') {
-            break;
-        }
-    }
-    details.next().is_none()
 }
 
 /// [`LEASE_ANONYMOUS`] for a call that only reads.
@@ -131,6 +87,7 @@ pub(crate) const LEASE_ANONYMOUS_READ: ViolationCause = ViolationCause {
 };
 
 /// Defines a constant for each row `NAME = signature, property, impact, headline;`, and the list of all.
+/// `gatehouse-sim signatures` prints the headline as the meaning of the signature.
 macro_rules! causes {
     ($($name:ident = $signature:literal, $property:ident, $impact:ident, $headline:literal;)*) => {
         $(pub(crate) const $name: ViolationCause = ViolationCause {

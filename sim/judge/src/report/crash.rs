@@ -6,6 +6,9 @@ use crate::verdict::{Verdict, ViolationImpact};
 /// Signature of a member that has ended by itself. The place of the crash follows it, if it is known.
 pub const CRASH: &str = "member/crash";
 
+/// Meaning of [`CRASH`].
+pub(crate) const CRASH_HEADLINE: &str = "a member crashed";
+
 /// Parts of the names of functions that only report a panic.
 const REPORTERS: [&str; 4] = ["Logger)", ".Panic", ".Fatal", ".Assert"];
 
@@ -51,7 +54,7 @@ fn place(lines: &[String]) -> Option<String> {
 
 /// Describes a crash by its panic or fatal message and its line of source, as far as `lines` has them.
 fn headline(lines: &[String]) -> String {
-    let mut headline = "a member crashed".to_owned();
+    let mut headline = CRASH_HEADLINE.to_owned();
     let is_panic =
         |line: &&String| line.starts_with("panic: ") || line.starts_with("fatal error: ");
     let fatal = lines.last().filter(|line| line.starts_with("fatal "));

@@ -21,6 +21,7 @@ pub(crate) mod scenarios;
 mod selection;
 mod shard_record;
 pub(crate) mod shrink;
+pub(crate) mod signatures;
 pub(crate) mod twice;
 pub(crate) mod why;
 

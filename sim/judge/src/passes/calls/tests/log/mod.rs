@@ -13,7 +13,6 @@ use crate::record::{
     ClusterTiming, CommittedEntry, Event, Header, History, HistoryEventKind, Op, Outcome,
     SimulatedEtcd,
 };
-use crate::report::causes::{ALL, DETAILS};
 use crate::rules::errors::codes::code_of;
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
@@ -533,14 +532,7 @@ fn campaign_returns_its_own_key() {
 }
 
 #[test]
-fn manual_lists_every_signature_and_detail() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/testing-etcd.md");
-    let manual = std::fs::read_to_string(path).unwrap();
-    let places = DETAILS.iter().flat_map(|(_, places)| *places);
-    let details = places.flat_map(|place| place.trim_start_matches("? ").split(' '));
-    for name in ALL.iter().map(|cause| cause.signature).chain(details) {
-        assert!(manual.contains(&format!("`{name}`")), "{name}");
-    }
+fn misspelt_signatures_are_unknown() {
     let known = ["token", "token/valid-rejected", "token/valid-rejected/jwt"];
     assert!(known.into_iter().all(is_known_signature));
     let misspelt = [
