@@ -44,6 +44,28 @@
 //! - after the faults, every member serves again. The checker allows 17 s for recovery after a fault, and calls may
 //!   still fail in that time.
 //!
+//! # Not checked
+//!
+//! The manual sums up this list. Even with the committed log, no rule checks:
+//!
+//! - the result of Hash, the bytes of a snapshot, the terms and IDs in headers (except the member ID in Status), and
+//!   the versions and exact sizes in Status;
+//! - within 17 s of a fault, whether etcd was right to call members unhealthy or a learner lagging;
+//! - how far a promoted learner had caught up, and how long an answered call took;
+//! - whether etcd was right to cancel a watch as compacted, if its responses can have filled `watch_buffer`;
+//! - which error a request gets if it is wrong in several ways;
+//! - whether a lock, election, maintenance or membership error may have the code `Unknown`;
+//! - the content of a health check;
+//! - that Observe reports every leader, and the name and lease in the response to Campaign;
+//! - during and shortly after a fault, the time limits of watches, leases and uncommitted writes, the term, commit
+//!   index and sizes in Status, and whether the leader that it names still leads;
+//! - the alarms of a member that was added during the run;
+//! - whether lease and cluster calls that write no log entry extend a simple token's lifetime (releases differ);
+//! - the expiry of a simple token at a member that has just restarted, which issues it again when it replays the login;
+//! - that every progress request of a watch is answered (one answer is enough to pass);
+//! - the size of a watch's fragments, and whether it gets previous values that it did not ask for;
+//! - whether the second of two identical watches on a stream gets the right values and its last events.
+//!
 //! # Signatures
 //!
 //! A signature names a cause, and can end in further parts, called *details*. For example,

@@ -32,6 +32,9 @@ pub(crate) struct SimulatorArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum SimulatorCommand {
     /// Runs scenarios on the seeds that their files list, or on the given seeds
+    ///
+    /// A plan that sets the field `bug` counts as run with --bug. With several plans, the exit code is 0 only if every
+    /// planted bug was found, and the plans without one were ok.
     Run {
         /// Scenario files, or names of scenarios or runs [default: all scenarios]
         files: Vec<PathBuf>,
@@ -46,6 +49,9 @@ pub(crate) enum SimulatorCommand {
         baseline: BaselineOptions,
     },
     /// Searches for failures with random test plans, one per seed; Ctrl-C stops it and keeps the results
+    ///
+    /// Without --bug, it shrinks the first three failing plans for each violated property, or on etcd the first for
+    /// each signature.
     Fuzz(FuzzArgs),
     /// Runs every call against every change of access, in every state of a member; Ctrl-C stops it and keeps the results
     Matrix(MatrixArgs),
@@ -69,6 +75,9 @@ pub(crate) enum SimulatorCommand {
         output: OutputOptions,
     },
     /// Minimises a failing test plan. Saves the result in scenarios/found, or with --bug or --etcd in the report directory
+    ///
+    /// Without a folder ./scenarios, the result also goes to the report directory. The exit code is 0 if the plan was
+    /// minimised, and 2 if the run does not fail.
     Shrink {
         #[command(flatten)]
         what: PlanSelectionArgs,
@@ -87,6 +96,8 @@ pub(crate) enum SimulatorCommand {
         output: OutputOptions,
     },
     /// Explains a failing run: finds the event at which the failure became inevitable, and how often the plan fails
+    ///
+    /// The exit code is 0 if the run was explained, and 2 if it does not fail.
     Why {
         #[command(flatten)]
         what: PlanSelectionArgs,
@@ -96,6 +107,8 @@ pub(crate) enum SimulatorCommand {
     /// Tries every order of two racing calls, and every way to delay a few messages and steps; Ctrl-C stops it and keeps the results
     Explore(ExploreArgs),
     /// Checks determinism: runs every seed in two processes and compares the hashes of their event traces
+    ///
+    /// The exit code is 0 if both runs agree, whatever their verdict.
     Twice {
         /// Scenario files, or names of scenarios or runs [default: all scenarios]
         files: Vec<PathBuf>,
@@ -118,6 +131,9 @@ pub(crate) enum SimulatorCommand {
     Bugs(BugsCommandArgs),
     /// Writes an HTML report for a history file. If given a directory of results from `run` or `fuzz`, summarises them
     /// instead
+    ///
+    /// For a single history, the exit code is 0 even if the run failed. For a directory, it ignores runs with a planted
+    /// bug. A failure counts until a plan of that name passes with that seed, or until you delete its history.
     Report {
         /// History file, or directory of results
         run: PathBuf,
@@ -273,11 +289,26 @@ pub(crate) struct BugsCommandArgs {
 pub(crate) struct PlanSelectionArgs {
     /// Plan to run: a plan file, a scenario's name, a stored history (.jsonl), a run's name such as token-lag:1 or
     /// disk:17, or a seed. A seed selects a generated plan of the profile default
+    ///
+    /// A history works if its plan is unchanged, so keep the .toml file beside it. The run gets the history's options,
+    /// including its planted bug. Options with paths or free text are only printed, for you to review and pass. The
+    /// exit code is that of the new run.
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
-    /// Seed with which to run a plan file [default: the first seed that the file lists]. N/EVENT:K changes the
-    /// random numbers after the event number EVENT, N+POINT delays the message or server step number POINT,
-    /// N%POINT preempts a call, and N=ORDER holds the steps of [race] to an order
+    /// Seed with which to run a plan file [default: the first seed that the file lists]
+    ///
+    /// Here and after the colon in a run's name, a seed can have these forms:
+    ///
+    /// 1=skCRcAar is seed 1, with the steps of [race] held to that order.
+    ///
+    /// 1+7 is seed 1, delayed at the seventh delay point.
+    ///
+    /// 1+7@12n2 is like 1+7, and member n2 also loses power at delay point 12.
+    ///
+    /// 1%5 is seed 1, preempted at the fifth read of shared state.
+    ///
+    /// 1/120:3 follows seed 1 for 120 events, and then branches with seed 3. Branches nest, as in 1/120:3/200:1, and
+    /// 1/62:3+7 follows 1+7 for 62 events.
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<SimulationRunId>,
 }

@@ -45,6 +45,9 @@ pub(crate) struct EtcdOptions {
     #[arg(long, value_name = "VERSION", requires = "etcd")]
     pub(crate) upgrade_from: Option<String>,
     /// Passes a flag to every etcd member, as in --etcd-flag=--max-txn-ops=64; can be repeated
+    ///
+    /// Paths must be absolute. The simulator rejects --config-file, and the flags that set the members' names, addresses,
+    /// directories, log output and auth tokens.
     #[arg(
         long,
         value_name = "FLAG",
@@ -65,6 +68,26 @@ pub(crate) struct EtcdOptions {
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct BaselineOptions {
     /// Runs the same plans on this etcd too, and fails only for findings that it lacks
+    ///
+    /// The baseline is a release or a checkout. Its results are cached beside its build. Findings that only it had are
+    /// listed as `disappeared`. Not with --resume.
+    ///
+    /// Without a new finding, the result is undecided in these cases:
+    ///
+    /// - A finding appears in fewer than 5 of 400 seeds on the tested build, and never on the baseline.
+    ///
+    /// - Both builds have runs without progress (cluster/stuck), whose causes may differ. A run does not count if the
+    ///   baseline, with the same seed, finishes the plan's steps and then gets stuck too.
+    ///
+    /// - A run of the tested build is itself undecided.
+    ///
+    /// - A plan has a finding on the tested build, but the baseline cannot finish it, for example because it crashes.
+    ///
+    /// - With `run PLAN`, every run of the tested build left out the same step, fault or stall. A stall is left out if
+    ///   its site no longer matches the tested code.
+    ///
+    /// With --format json, the last line has the `verdict`, and lists the findings under `new`, `shared`, `disappeared`
+    /// and `untried` (not known to be new or old). `unreached` lists what `run PLAN` always left out.
     #[arg(long, value_name = "VERSION|PATH", requires = "etcd")]
     pub(crate) baseline: Option<String>,
     /// Continues the comparison after the first new finding

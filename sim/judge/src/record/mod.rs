@@ -103,7 +103,7 @@ pub struct Header {
     pub seed: u64,
     /// Text that follows the seed in the run's name. It says how this run deviates from the normal run of that seed.
     /// For example, `/120:3` means that the run repeats the first 120 events, and then continues with alternative
-    /// random sequence number 3. `docs/simulator.md` describes the syntax. The suffix is usually empty.
+    /// random sequence number 3. `replay --help` describes the syntax. The suffix is usually empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub variation: String,
     /// Name of the planted bug that was enabled for this run, if any. A planted bug is a deliberate bug in the server
