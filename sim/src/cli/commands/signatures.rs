@@ -21,7 +21,7 @@ pub(crate) fn execute(
         && entries.is_empty()
     {
         return Err(CommandError::Usage(format!(
-            "no finding has the signature {name:?}; `signatures` without an argument lists them"
+            "no finding has the signature \"{name}\"; `signatures` without an argument lists them"
         )));
     }
     for entry in &entries {
