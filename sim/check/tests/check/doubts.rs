@@ -48,6 +48,10 @@ fn flaw_that_could_hide_a_late_access_is_undecided() {
             "always failed",
         ),
         (
+            "set-password user a password p error timeout; ask user a",
+            "always failed",
+        ),
+        (
             "grant user A deny true; ask user a",
             "a deny rule applies to no call",
         ),
@@ -120,6 +124,38 @@ fn events_have_the_same_doubts() {
             pair(call, response),
         ];
         check(&[("h", text.concat().as_bytes())], "check h", 5, expected);
+    }
+}
+
+#[test]
+fn uncertain_unit_is_a_doubt_if_the_verdict_uses_durations() {
+    // Calls of 2 s and of 0.1 µs are both implausible.
+    let slow = |calls| {
+        after_evidence(calls)
+            .replace(".001 ", "0.001 ")
+            .replace(".002}", "2.002}")
+    };
+    let fast = after_evidence(ALLOWED)
+        .replace(".001 ", "000.0000001 ")
+        .replace(".002}", "000.0000002}");
+    let (expiring, lasting) = (
+        "login user a token t ttl 60; ask token t",
+        "login user a token t; ask token t",
+    );
+    for (text, flags, code) in [
+        (slow(lasting), "", 0),
+        (slow(expiring), "", 5),
+        (fast.clone(), "", 0),
+        (fast, " --clock-tolerance 1ms", 5),
+    ] {
+        let files = [("h", text.as_bytes())];
+        check(
+            &files,
+            &format!("check{flags} h"),
+            code,
+            "the unit of the times is uncertain",
+        );
+        check(&files, &format!("check{flags} --time-unit s h"), 0, ": ok");
     }
 }
 

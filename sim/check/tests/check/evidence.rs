@@ -180,6 +180,47 @@ fn denial_must_follow_within_twice_the_bound() {
     ]);
 }
 
+#[test]
+fn denial_is_timely_only_if_it_is_for_all_true_times() {
+    for (revoked, denied, bound, code, expected) in [
+        ("21", "22", "1s", 0, OK),
+        ("21", "23", "1s", 5, "within 2 s"),
+        ("21.001", "21.201", "10ms", 0, OK),
+        ("21.001", "21.301", "10ms", 5, "within 0.25 s"),
+    ] {
+        let fraction = &revoked[2..];
+        let calls = [("grant", "11", ""), ("read", "13", "true")].map(|(f, at, allowed)| {
+            format!("{f},a,read,k,{at}{fraction},{at}{fraction},{allowed}\n")
+        });
+        let text = format!(
+            "f,user,action,resource,start,end,allowed\n{}revoke,a,read,k,{revoked},{revoked},\nread,a,read,k,{denied},{denied},false",
+            calls.concat()
+        );
+        let arguments = format!("check --time-unit s --max-staleness={bound} h");
+        check(&[("h", text.as_bytes())], &arguments, code, expected);
+    }
+}
+
+#[test]
+fn rejected_token_is_no_evidence_for_a_deleted_user() {
+    let calls = "login user a token t; ask token t node east; logout token t; ask token t node east error invalid-token; grant everyone true; ask user b node east; delete-user user b";
+    assert_results(&[
+        (calls.to_owned(), ON_EAST),
+        (format!("{calls}; ask user b node east allowed false"), OK),
+    ]);
+}
+
+#[test]
+fn revocation_of_an_unused_access_is_undecided_without_a_bound_too() {
+    let text = history(&format!("{SETUP}; grant user b; revoke user b"));
+    check(
+        &[("h", text.as_bytes())],
+        "check h",
+        5,
+        "no allowed access was taken away",
+    );
+}
+
 /// Builds passing histories in which each node and each kind of loss has one witness, and removes one part at a time.
 #[test]
 fn history_does_not_pass_without_a_part_that_was_its_only_evidence() {
