@@ -1,8 +1,8 @@
 //! Compares the model `auth` with a search over all orders, and checks long valid histories.
 
 use crate::store::Store;
-use crate::workload::{CONCEPTS, Call, Shape, TTL, expiry, generate, to_edn};
-use crate::{Level, lacks_evidence, report, thorough};
+use crate::workload::{CONCEPTS, Call, Shape, TTL, add_evidence, expiry, generate, to_edn};
+use crate::{Level, report, thorough};
 use fastrand::Rng;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -228,9 +228,13 @@ fn every_level_and_concept_agrees_with_a_search_over_all_orders() {
     );
 }
 
+/// Every history without timeouts must pass. A change that timed out may take effect after a later one, which is a doubt,
+/// but at least 3 in 5 of the histories with about 10 timeouts must pass too.
+///
 /// The histories stay in `target/tmp`, for measurements.
 #[test]
-fn long_valid_histories_have_an_order_at_every_level() {
+fn long_valid_histories_pass_at_every_level() {
+    let mut passed = 0;
     for (names, change_percent, concepts) in [
         (1, 10, &[][..]),
         (5, 10, &[]),
@@ -238,20 +242,28 @@ fn long_valid_histories_have_an_order_at_every_level() {
         (50, 10, &[]),
         (4, 10, CONCEPTS),
     ] {
-        let calls = thorough(1_000, if concepts.is_empty() { 100_000 } else { 10_000 });
-        let shape = Shape {
-            calls,
-            clients: 20,
-            names,
-            change_percent,
-            unknown_percent: 1,
-            concepts,
+        let check = |calls, unknown_percent| {
+            let shape = Shape {
+                calls,
+                clients: 20,
+                names,
+                change_percent,
+                unknown_percent,
+                concepts,
+            };
+            let mut calls = generate(shape, &mut Rng::with_seed(1));
+            add_evidence(&mut calls);
+            let name = format!("{names}-{change_percent}-{unknown_percent}");
+            passes(&name, &to_edn(&calls))
         };
-        assert_has_order(
-            &format!("{names}-{change_percent}"),
-            &to_edn(&generate(shape, &mut Rng::with_seed(1))),
-        );
+        let many = if concepts.is_empty() { 100_000 } else { 10_000 };
+        assert!(check(thorough(500, many), 0), "{names}, {change_percent}");
+        passed += usize::from(check(1_000, 1));
+        if thorough(false, true) {
+            check(many, 1);
+        }
     }
+    assert!(passed >= 3, "{passed} of 5 passed");
 }
 
 /// Changes are slow and reads are fast, so that each change in flight could explain many reads.
@@ -269,27 +281,30 @@ fn fifty_clients_on_one_permission_are_decided() {
             *client = applied + rng.u64(1..latency);
             calls.insert((applied, start, *client, f));
         }
+        // The other changes overlap, so only these calls show that a revocation ends access.
+        let last = ["grant", "ask", "revoke", "ask"];
+        let starts = (idle_from.iter().max().unwrap() + 1..).step_by(20_000);
+        calls.extend(starts.zip(last).map(|(at, f)| (at, at, at + 10_000, f)));
         let mut is_granted = false;
         let text = String::from_iter(calls.into_iter().map(|(_, start, end, f)| {
             is_granted = f == "grant" || f == "ask" && is_granted;
             let is_allowed = f != "ask" || is_granted;
             format!("{{:f {f} :user a :action read :resource k :start {start} :end {end} :allowed {is_allowed}}}\n")
         }));
-        assert_has_order(&format!("contended-{seed}"), &text);
+        assert!(passes(&format!("contended-{seed}"), &text), "seed {seed}");
     }
 }
 
-fn assert_has_order(name: &str, text: &str) {
+/// Returns whether a valid history passes at every level. Only a change that timed out may keep it from passing.
+fn passes(name: &str, text: &str) -> bool {
     let file = format!("{}/auth-{name}.edn", env!("CARGO_TARGET_TMPDIR"));
     std::fs::write(&file, text).unwrap();
-    for level in levels(500) {
+    let results = levels(500).map(|level| {
         let verdict = report(text, level).verdict;
-        // Random changes may overlap, remove nothing, or time out and take effect after later ones.
-        let is_untested =
-            lacks_evidence(&verdict) || verdict.sentence.starts_with("a change that timed out");
-        assert!(
-            verdict.kind == VerdictKind::Ok || is_untested,
-            "{file}, {level:?}: {verdict}"
-        );
-    }
+        let is_ok = verdict.kind == VerdictKind::Ok;
+        let has_doubt = verdict.sentence.starts_with("a change that timed out");
+        assert!(is_ok || has_doubt, "{file}, {level:?}: {verdict}");
+        is_ok
+    });
+    !results.contains(&false)
 }

@@ -2,7 +2,7 @@
 
 use crate::all_orders::corrupt;
 use crate::logs::check;
-use crate::workload::{CONCEPTS, Call, Shape, TTL, generate, request, to_edn};
+use crate::workload::{CONCEPTS, Call, Shape, TTL, add_evidence, generate, to_edn};
 use crate::{Level, lacks_evidence, report, thorough};
 use fastrand::Rng;
 use gatehouse_judge::verdict::VerdictKind;
@@ -49,7 +49,7 @@ fn with_times(text: &str, time: impl Fn(u64) -> u64) -> String {
 
 #[test]
 fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
-    let mut counts = BTreeMap::new();
+    let (mut counts, mut verdicts) = (BTreeMap::new(), [0; 2]);
     let mixes = CONCEPTS.chunks(1).chain([&[], CONCEPTS]).cycle();
     for (seed, concepts) in (0..thorough(160, 20_000)).zip(mixes) {
         let rng = &mut Rng::with_seed(seed);
@@ -64,16 +64,7 @@ fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
         let mut calls = generate(shape, rng);
         let corrupted = calls.len() - rng.usize(..6);
         corrupt(&mut calls[corrupted..], rng);
-        // Without a denial, a history is undecided at any resolution.
-        let times = calls
-            .iter()
-            .map(|it| it.returned.as_ref().map_or(it.sent, |it| it.0));
-        let sent = times.max().unwrap() + 1;
-        calls.push(Call {
-            request: request("read", "user unknown resource other"),
-            sent,
-            returned: Some((sent + 1, Err("denied"))),
-        });
+        add_evidence(&mut calls);
         let text = match rng.u8(..3) {
             0 => to_edn(&calls),
             form => to_rows(&calls, form == 1),
@@ -95,7 +86,8 @@ fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
             ][rng.usize(..3)];
             let [before, after] = [&exact, &rounded].map(|text| {
                 let verdict = report(text, level).verdict;
-                // Evidence is the last thing to be checked, and few of these histories have it.
+                verdicts[usize::from(verdict.kind != VerdictKind::Undecided)] += 1;
+                // Evidence is the last thing to be checked, and a short bound often lacks it.
                 if lacks_evidence(&verdict) {
                     VerdictKind::Ok
                 } else {
@@ -112,7 +104,11 @@ fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
                 .or_insert(0) += 1;
         }
     }
-    eprintln!("{counts:?}");
+    let [undecided, decided] = verdicts;
+    assert!(
+        2 * decided >= 3 * undecided,
+        "{decided} and {undecided}: fewer than 3 in 5 verdicts are decided"
+    );
     for kind in ["Ok", "Violation"] {
         let [kept, lost] = [kind, "Undecided"].map(|it| counts[&format!("{kind} to {it}")]);
         assert!(kept > lost, "{counts:?}");

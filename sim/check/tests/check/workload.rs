@@ -138,6 +138,60 @@ pub(crate) fn generate(shape: Shape, rng: &mut Rng) -> Vec<Call> {
     calls
 }
 
+/// Ends a valid history with the calls that it needs to pass: a counterpart of each removal, and a denial after each
+/// kind of loss. The calls are so far apart that rounding keeps their order.
+pub(crate) fn add_evidence(calls: &mut Vec<Call>) {
+    let counterparts = calls.iter().filter_map(|Call { request: it, .. }| {
+        let arguments = it.arguments.clone();
+        Some(match it.f {
+            "revoke" => Request {
+                f: "grant",
+                arguments,
+            },
+            "take-role" => Request {
+                f: "give-role",
+                arguments,
+            },
+            "delete-role" => request("give-role", &format!("user u0 role {}", it.get("role"))),
+            "delete-user" | "set-password" => request(
+                "create-user",
+                &format!("user {} password p0", it.get("user")),
+            ),
+            _ => return None,
+        })
+    });
+    let mut added = Vec::from_iter(counterparts.map(|it| (it, Ok(None))));
+    for (f, arguments, response) in [
+        ("create-user", "user last password p0", Ok(None)),
+        ("login", "user last password p0 token last", Ok(None)),
+        ("grant", "everyone true action own resource z", Ok(None)),
+        ("ask", "token last action own resource z", Ok(None)),
+        ("ask", "user last action own resource z", Ok(None)),
+        ("ask", "user other action own resource z", Ok(None)),
+        ("logout", "token last", Ok(None)),
+        (
+            "ask",
+            "token last action own resource z",
+            Err("invalid-token"),
+        ),
+        ("delete-user", "user last", Ok(None)),
+        ("ask", "user last action own resource z", Err("denied")),
+        ("revoke", "everyone true action own resource z", Ok(None)),
+        ("ask", "user other action own resource z", Err("denied")),
+    ] {
+        added.push((request(f, arguments), response));
+    }
+    let times = calls
+        .iter()
+        .map(|it| it.returned.as_ref().map_or(it.sent, |it| it.0));
+    let times = (times.max().unwrap() + 100..).step_by(100);
+    calls.extend(times.zip(added).map(|(sent, (request, response))| Call {
+        request,
+        sent,
+        returned: Some((sent + 1, response)),
+    }));
+}
+
 pub(crate) fn expiry(login: &Request) -> Option<Request> {
     let expire = |_| request("expire", &format!("token {}", login.get("token")));
     login.arguments.get("ttl").map(expire)
