@@ -1,6 +1,7 @@
 //! Bounds the moments at which a condition holds, from the intervals of the writes alone and without a search.
 
 use super::periods::{Moments, Periods};
+use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{Condition, Interval, NEVER};
 use gatehouse_judge::text::Text;
 use std::collections::BTreeMap;
@@ -34,7 +35,12 @@ impl Bounds {
 pub(super) struct ValueBounds(BTreeMap<usize, BTreeMap<Text, [Rc<Periods>; 2]>>);
 
 impl ValueBounds {
-    pub(super) fn add(&mut self, variable: usize, mut writes: Vec<(Interval, Text)>) {
+    pub(super) fn add(
+        &mut self,
+        variable: usize,
+        mut writes: Vec<(Interval, Text)>,
+        unknown: UnknownChanges,
+    ) {
         writes.sort_by_key(|(interval, _)| interval.sent);
         // The earliest response to each write or to a later one.
         let mut responses = vec![NEVER; writes.len() + 1];
@@ -43,8 +49,17 @@ impl ValueBounds {
         }
         let initial = Periods::until(responses[0]).into_ranges();
         let mut lifetimes = BTreeMap::from([(Text::default(), initial)]);
-        for (interval, value) in &writes {
-            let next = writes.partition_point(|(other, _)| !interval.precedes(*other));
+        // The next acknowledged write, and the next acknowledged one whose value differs from that one's.
+        let mut acknowledged = [writes.len(); 2];
+        for (at, (interval, value)) in writes.iter().enumerate().rev() {
+            let is_repeated = writes.get(acknowledged[0]).is_some_and(|it| it.1 == *value);
+            let opposite = acknowledged[usize::from(is_repeated)];
+            let mut next = writes.partition_point(|(other, _)| !interval.precedes(*other));
+            if interval.returned != NEVER {
+                acknowledged = [at, opposite];
+            } else if unknown == UnknownChanges::InOrder {
+                next = opposite;
+            }
             let ranges = lifetimes.entry(value.clone()).or_default();
             ranges.push(interval.sent..responses[next] + 1);
         }

@@ -4,6 +4,7 @@ use super::bounds::ValueBounds;
 use super::call::{AuthOperation, Caller, Credentials, Grantee, Permission, Phase};
 use super::effects::{Assignment, Variable, effects, set, unset};
 use super::model::{Auth, Level};
+use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{Condition, History, Variables};
 use gatehouse_judge::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +83,11 @@ pub(super) struct Conditions<'h> {
 }
 
 impl<'h> Conditions<'h> {
-    pub(super) fn new(model: &'h Auth, history: &'h History<Auth>) -> Self {
+    pub(super) fn new(
+        model: &'h Auth,
+        history: &'h History<Auth>,
+        unknown: UnknownChanges,
+    ) -> Self {
         let mut new = Conditions {
             model,
             history,
@@ -123,7 +128,7 @@ impl<'h> Conditions<'h> {
             new.writes.push(numbered.collect());
         }
         for (variable, writes) in by_variable {
-            new.bounds.add(variable, writes);
+            new.bounds.add(variable, writes, unknown);
         }
         new
     }

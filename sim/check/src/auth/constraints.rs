@@ -6,6 +6,7 @@ use super::conditions::{AccessClass, Conditions, permitted};
 use super::effects::{Assignment, Variable, current_value, set};
 use super::model::{Auth, AuthCallEffects, Level};
 use super::periods::Periods;
+use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{
     BUDGET, Condition, Constraint, ConstraintOutcome, History, Interval, NEVER, RecordedCall,
     search_constraints,
@@ -57,7 +58,7 @@ impl<'h> Problem<'h> {
         history: &'h History<Auth>,
         recorded: &'h History<Auth>,
     ) -> Option<Self> {
-        let mut conditions = Conditions::new(model, history);
+        let mut conditions = Conditions::new(model, history, UnknownChanges::AtAnyTime);
         let requirements = history.calls.iter().map(|call| Requirements {
             credential: match (&call.call.operation, call.call.phase) {
                 (_, Phase::Effect(id)) => Some(conditions.equals(set(Variable::Allowed(id)))),

@@ -1,11 +1,12 @@
 //! Finds the changes and the nodes that a history does not test, because no call shows that access ended, or ended in time.
 
-use super::call::{AuthOperation, Caller};
+use super::call::{AuthOperation, Grantee};
 use super::conditions::Conditions;
 use super::delays::{ChangeDelay, ChangeKind, Delays};
 use super::model::{Auth, AuthCallEffects, Level};
 use super::periods::Moments;
 use super::recording::Recording;
+use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{
     Interval, NO_RESPONSES, RecordedCall, describe_call, undecided,
 };
@@ -17,30 +18,26 @@ use std::time::Duration;
 /// Maximum number of nodes that a verdict names.
 const NODES_MAX: usize = 8;
 
-/// Time after a change within which a denial is never too late to test a bound.
+/// Time after a change within which a denial never ends too late to test a bound.
 const PROMPT_DENIAL: Duration = Duration::from_millis(250);
 
 type Call = RecordedCall<Auth>;
 
-/// The part of a caller's access that a change removed.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Loss {
-    Permission,
-    Token,
-    User,
-}
+/// The kind of a change, and the user or role that it names. A system may apply each kind in its own way and cache each
+/// user separately, so only the repetitions of one subject share their evidence.
+type Subject = (&'static str, Grantee);
 
 #[derive(Default)]
 struct NodeEvidence<'h> {
-    /// Allowed calls with the change that ended their access, by the loss that a denial must show. Any loss will do for
-    /// `None`, which stands for an expiry.
-    needed: BTreeMap<Option<Loss>, [&'h Call; 2]>,
-    shown: BTreeSet<Option<Loss>>,
+    /// Allowed calls with the change that ended their access. `None` stands for an expiry, for which any denial will do.
+    needed: BTreeMap<Option<Subject>, [&'h Call; 2]>,
+    shown: BTreeSet<Option<Subject>>,
 }
 
 struct Evidence<'h> {
     recording: &'h Recording,
-    /// Time after a change within which a denial must begin, if there is a bound.
+    model: &'h Auth,
+    /// Time after a change within which a denial must end, if there is a bound.
     deadline: Option<Duration>,
     by_response: BTreeMap<usize, &'h Call>,
     nodes: BTreeMap<&'h Option<Text>, NodeEvidence<'h>>,
@@ -58,9 +55,12 @@ pub(super) fn require_ended_access(
     warnings: &mut Vec<String>,
 ) -> Option<Verdict> {
     let (model, history) = (recording.model(Level::Linearizable), &recording.history);
-    let (mut conditions, calls) = (Conditions::new(&model, history), &history.calls);
+    // A history passes only if it is valid in this reading, so the evidence may rest on it.
+    let mut conditions = Conditions::new(&model, history, UnknownChanges::InOrder);
+    let calls = &history.calls;
     let mut evidence = Evidence {
         recording,
+        model: &model,
         deadline: bound.map(deadline),
         by_response: calls
             .iter()
@@ -121,10 +121,12 @@ pub(super) fn require_ended_access(
 }
 
 /// Returns a warning if some changes add nothing to the evidence for `bound`.
-pub(super) fn gap_warning(delays: &Delays, bound: Duration) -> Option<String> {
+pub(super) fn gap_warning(delays: &Delays, bound: Duration, tolerance: Duration) -> Option<String> {
     let limit = deadline(bound);
+    // The tolerance extends the deadline, and has also widened each range.
+    let widened = limit.saturating_add(tolerance.saturating_mul(2));
     let has_gap = |it: &&ChangeDelay| {
-        it.kind != ChangeKind::Grant && it.delay.at_most.is_none_or(|time| time > limit)
+        it.kind != ChangeKind::Grant && it.delay.at_most.is_none_or(|time| time > widened)
     };
     let mut changes = delays.changes.iter().filter(has_gap);
     let first = changes.next()?;
@@ -150,84 +152,88 @@ fn place(node: Option<&str>) -> String {
 impl<'h> Evidence<'h> {
     /// Adds the calls of one user that need one permission. Each caller comes with the periods in which it may be valid.
     fn add(&mut self, permission: &Moments, callers: &[(Moments, &[usize])]) {
+        // The first allowed call of each caller at each node, and the calls after each loss. A loss of the permission
+        // concerns all callers, and has `None` in place of the caller whose credential was invalidated.
         let (mut first_allowed, mut after_loss) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for (caller, (credential, ids)) in callers.iter().enumerate() {
             let calls = ids.iter().map(|id| &self.recording.history.calls[*id]);
             for call in calls.filter(|call| call.answer().is_some()) {
                 let (node, interval) = (&call.call.node, call.interval());
                 let is_allowed = call.may_succeed();
-                let identity = match call.call.operation {
-                    AuthOperation::Access(Caller::Token(_), ..) => Loss::Token,
-                    _ => Loss::User,
-                };
                 let [revoked, invalidated] =
                     [permission, credential].map(|it| it.excludes_since(interval));
                 // A token that was invalid before a revocation does not test it.
                 let revoked =
                     revoked.filter(|at| is_allowed || invalidated.is_none_or(|it| it >= *at));
-                for (subject, since) in [
-                    ((node, Loss::Permission, 0), revoked),
-                    ((node, identity, caller), invalidated),
-                ] {
+                for (owner, since) in [(None, revoked), (Some(caller), invalidated)] {
                     if is_allowed {
-                        let first = first_allowed.entry(subject).or_insert(call.sent);
+                        let first = first_allowed.entry((node, owner)).or_insert(call.sent);
                         *first = call.sent.min(*first);
                     }
                     if let Some(since @ 1..) = since {
-                        after_loss.entry((subject, since)).or_default().push(call);
+                        let calls = after_loss.entry((node, owner, since)).or_default();
+                        calls.push((call, caller));
                     }
                 }
-                let ends = [(credential, identity), (permission, Loss::Permission)]
-                    .into_iter()
-                    .filter_map(|(it, loss)| Some((it.last_end(interval.returned)?, loss)));
-                if let Some((end, loss)) = ends.min().filter(|_| is_allowed) {
-                    self.need(loss, call, end);
+                let ends = [credential, permission].map(|it| it.last_end(interval.returned));
+                if let Some(end) = ends.into_iter().flatten().min().filter(|_| is_allowed) {
+                    self.need(call, end);
                 }
             }
         }
-        for ((subject @ (node, loss, caller), since), mut calls) in after_loss {
-            calls.sort_by_key(|call| call.sent);
-            let (before, denials) = calls.split_at(
-                calls
-                    .iter()
-                    .rposition(|it| it.may_succeed())
-                    .map_or(0, |at| at + 1),
-            );
-            let first_allowed = first_allowed.get(&subject);
-            let denial = denials
+        let reuses_tokens = callers.iter().any(|(_, ids)| ids.len() > 1);
+        for ((node, owner, since), mut calls) in after_loss {
+            calls.sort_by_key(|(call, _)| call.sent);
+            let last_allowed = calls.iter().rposition(|(call, _)| call.may_succeed());
+            let was_allowed = |owner, denial: &Call| {
+                let first = first_allowed.get(&(node, owner));
+                first.is_some_and(|it| *it < denial.sent)
+            };
+            let mut denials = calls.split_off(last_allowed.map_or(0, |at| at + 1));
+            denials.retain(|(denial, _)| {
+                was_allowed(owner, denial) && self.is_in_time(since, denial.interval().returned)
+            });
+            // A token may carry the permissions that it was issued with, so the denial of another one counts only for a
+            // client that logs in for each call.
+            if denials
                 .iter()
-                .find(|denial| first_allowed.is_some_and(|it| *it < denial.sent));
-            if denial.is_some_and(|it| self.is_in_time(since, it.sent)) {
-                let evidence = self.nodes.entry(node).or_default();
-                evidence.shown.extend([None, Some(loss)]);
-            } else if let Some(late) = before.last() {
-                self.need(loss, late, since);
-                let access = match loss {
-                    Loss::Permission => permission,
-                    Loss::Token | Loss::User => &callers[caller].0,
-                };
-                // Access cannot outlast the deadline if it is granted again, or the history ends, before then.
-                let end = access
-                    .complement()
-                    .last_end(since)
-                    .unwrap_or(self.recording.times.len());
-                if !self.is_in_time(since, end.saturating_sub(1)) {
-                    let change = self
-                        .by_response
-                        .get(&(since - 1))
-                        .filter(|it| !is_expiry(it));
-                    self.lingering = self.lingering.or(change.map(|change| [*late, *change]));
-                }
+                .any(|(it, by)| !reuses_tokens || was_allowed(Some(*by), it))
+            {
+                self.show(node, since);
+            }
+            if let Some((late, _)) = calls.last().filter(|_| denials.is_empty()) {
+                self.add_late(late, owner.map_or(permission, |it| &callers[it].0), since);
             }
         }
     }
 
-    /// Whether `event` is within the deadline of the change that had ended at the moment `since`.
+    /// Notes that `late` was allowed although `access` had ended at `since`, and that no denial followed in time.
+    fn add_late(&mut self, late: &'h Call, access: &Moments, since: usize) {
+        self.need(late, since);
+        // Access cannot outlast the deadline if it is granted again, or the history ends, before then.
+        let end = access.complement().last_end(since);
+        let end = end.unwrap_or(self.recording.times.len());
+        if !self.is_in_time(since, end.saturating_sub(1)) {
+            let change = self.change_before(since).filter(|it| !is_expiry(it));
+            self.lingering = self.lingering.or(change.map(|change| [late, change]));
+        }
+    }
+
+    /// Whether `event` is within the deadline of the change that had ended at the moment `since`. The clock tolerance
+    /// extends the deadline.
     fn is_in_time(&self, since: usize, event: usize) -> bool {
-        let Recording { times, reading, .. } = self.recording;
+        let recording = self.recording;
         self.deadline.is_none_or(|deadline| {
-            times[event].saturating_sub(times[since - 1]) + reading.errors()[1] <= deadline
+            let is_response = self.by_response.contains_key(&event);
+            let shift = recording.tolerance * u32::from(is_response);
+            let elapsed = recording.times[event].saturating_sub(recording.times[since - 1] + shift);
+            elapsed + recording.reading.errors()[1] <= deadline
         })
+    }
+
+    /// Returns the change that had just ended at the moment `since`, unless that is after the history.
+    fn change_before(&self, since: usize) -> Option<&'h Call> {
+        self.by_response.get(&(since - 1)).copied()
     }
 
     fn add_unanswered<'i>(&mut self, permission: &Moments, ids: impl Iterator<Item = &'i usize>) {
@@ -249,17 +255,30 @@ impl<'h> Evidence<'h> {
             "revocations after which a node only failed or timed out: {}; the first{} is {}",
             self.unanswered.len(),
             place(node.as_deref()),
-            describe(self.by_response.get(&(since - 1))?)
+            describe(self.change_before(*since)?)
         ))
     }
 
-    /// Notes that the access of `allowed` was gone from the moment `since`, unless that is after the history.
-    fn need(&mut self, loss: Loss, allowed: &'h Call, since: usize) {
-        if let Some(change) = self.by_response.get(&(since - 1)) {
-            let loss = Some(loss).filter(|_| !is_expiry(change));
+    /// Notes that the access of `allowed` was gone from the moment `since`.
+    fn need(&mut self, allowed: &'h Call, since: usize) {
+        if let Some(change) = self.change_before(since) {
             let evidence = self.nodes.entry(&allowed.call.node).or_default();
-            evidence.needed.insert(loss, [allowed, change]);
+            evidence
+                .needed
+                .insert(subject(self.model, change), [allowed, change]);
         }
+    }
+
+    /// Notes that `node` followed the change that had ended at the moment `since`.
+    fn show(&mut self, node: &'h Option<Text>, since: usize) {
+        let subject = self
+            .change_before(since)
+            .and_then(|it| subject(self.model, it));
+        self.nodes
+            .entry(node)
+            .or_default()
+            .shown
+            .extend([None, subject]);
     }
 
     fn untested(&self, cause: &str, explanation: Vec<String>) -> Verdict {
@@ -288,7 +307,7 @@ impl<'h> Evidence<'h> {
         }
         let missing = self.nodes.values().filter_map(|evidence| {
             let mut needed = evidence.needed.iter();
-            let (_, calls) = needed.rfind(|(loss, _)| !evidence.shown.contains(loss))?;
+            let (_, calls) = needed.rfind(|(subject, _)| !evidence.shown.contains(subject))?;
             Some(calls)
         });
         let mut missing = Vec::from_iter(missing.take(NODES_MAX));
@@ -313,6 +332,26 @@ impl<'h> Evidence<'h> {
         let cause = format!("no call shows that access ended{}{limit}", places.join(","));
         Some(self.untested(&cause, explanation))
     }
+}
+
+/// Returns `None` for an expiry.
+fn subject(model: &Auth, change: &Call) -> Option<Subject> {
+    let user = |name: &Text| Grantee::User(name.clone());
+    Some(match &change.call.operation {
+        AuthOperation::Grant(to, _) => ("deny rule", to.clone()),
+        AuthOperation::Revoke(from, _) => ("revoke", from.clone()),
+        // A role can bring a deny rule.
+        AuthOperation::GiveRole { member, .. } => ("give-role", member.clone()),
+        AuthOperation::TakeRole { member, .. } => ("take-role", member.clone()),
+        AuthOperation::Delete(grantee) => ("delete", grantee.clone()),
+        AuthOperation::CreateUser(new) | AuthOperation::SetPassword(new) => {
+            ("set-password", user(&new.user))
+        }
+        AuthOperation::Logout(token) => ("logout", user(&model.logins.get(token)?.user)),
+        AuthOperation::Expire(_) | AuthOperation::Login { .. } | AuthOperation::Access(..) => {
+            return None;
+        }
+    })
 }
 
 /// A client has no reason to keep trying a token that has expired, so an expiry needs less evidence than other changes.

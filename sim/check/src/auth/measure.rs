@@ -7,6 +7,7 @@ use super::conditions::Conditions;
 use super::delays::{ChangeDelay, ChangeKind, DelayRange, Delays};
 use super::model::{Auth, AuthCallEffects, Level};
 use super::recording::Recording;
+use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{RecordedCall, describe_call};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,7 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
     let describe = |call: &Call| describe_call(&model, history, call);
     let by_response =
         BTreeMap::from_iter(history.calls.iter().map(|it| (it.interval().returned, it)));
-    let mut conditions = Conditions::new(&model, history);
+    let mut conditions = Conditions::new(&model, history, UnknownChanges::AtAnyTime);
     let mut changes = BTreeMap::new();
     let (classes, mut groups) = (conditions.access_classes(), Vec::new());
     for class in &classes {

@@ -120,7 +120,7 @@ impl AuthCheck {
         warnings.extend(causes.filter(|it| **it != verdict.sentence).cloned());
         if let (VerdictKind::Ok, Some(delays), Some(bound)) = (&verdict.kind, &delays, self.bound())
         {
-            warnings.extend(gap_warning(delays, bound));
+            warnings.extend(gap_warning(delays, bound, self.recording.tolerance));
         }
         AuthReport {
             verdict,

@@ -354,7 +354,7 @@ fn grant_that_timed_out_may_take_effect_once_and_has_no_delay() {
     let calls = format!("grant user a error timeout; {SETUP}; revoke user a; {DENIED}; {DENIED}");
     for (last, code, expected) in [
         (ALLOWED.to_owned(), 5, "a change that timed out may hide"),
-        (DENIED.to_owned(), 5, "no allowed access was taken away"),
+        (DENIED.to_owned(), 5, "ended on east within 0.25 s"),
         (format!("{ALLOWED}; {DENIED}"), 1, "(line 9)\n    bound:"),
     ] {
         let text = history(&format!("{calls}; {last}"));

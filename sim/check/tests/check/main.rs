@@ -11,6 +11,7 @@ mod growth;
 mod logs;
 mod rounding;
 mod store;
+mod untested;
 mod verdicts;
 mod workload;
 

@@ -2,7 +2,7 @@
 
 use crate::store::{Request, Response, Store};
 use fastrand::Rng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Shape {
@@ -138,8 +138,8 @@ pub(crate) fn generate(shape: Shape, rng: &mut Rng) -> Vec<Call> {
     calls
 }
 
-/// Ends a valid history with the calls that it needs to pass: a counterpart of each removal, and a denial after each
-/// kind of loss. The calls are so far apart that rounding keeps their order.
+/// Ends a valid history with the calls that it needs to pass: a counterpart of each removal, and a test of each
+/// kind of change for each user and role. The calls are so far apart that rounding keeps their order.
 pub(crate) fn add_evidence(calls: &mut Vec<Call>) {
     let counterparts = calls.iter().filter_map(|Call { request: it, .. }| {
         let arguments = it.arguments.clone();
@@ -161,25 +161,13 @@ pub(crate) fn add_evidence(calls: &mut Vec<Call>) {
         })
     });
     let mut added = Vec::from_iter(counterparts.map(|it| (it, Ok(None))));
-    for (f, arguments, response) in [
-        ("create-user", "user last password p0", Ok(None)),
-        ("login", "user last password p0 token last", Ok(None)),
-        ("grant", "everyone true action own resource z", Ok(None)),
-        ("ask", "token last action own resource z", Ok(None)),
-        ("ask", "user last action own resource z", Ok(None)),
-        ("ask", "user other action own resource z", Ok(None)),
-        ("logout", "token last", Ok(None)),
-        (
-            "ask",
-            "token last action own resource z",
-            Err("invalid-token"),
-        ),
-        ("delete-user", "user last", Ok(None)),
-        ("ask", "user last action own resource z", Err("denied")),
-        ("revoke", "everyone true action own resource z", Ok(None)),
-        ("ask", "user other action own resource z", Err("denied")),
-    ] {
-        added.push((request(f, arguments), response));
+    // An expiry needs one denial of any kind.
+    let mut subjects = BTreeSet::from([("revoke", "user last".to_owned())]);
+    let requests = calls.iter().map(|it| &it.request);
+    let requests = requests.chain(added.iter().map(|(it, _)| it));
+    subjects.extend(requests.filter_map(|it| subject(it, calls)));
+    for (number, (f, grantee)) in subjects.iter().enumerate() {
+        added.extend(test_change(f, grantee, &format!("z{number}")));
     }
     let times = calls
         .iter()
@@ -190,6 +178,70 @@ pub(crate) fn add_evidence(calls: &mut Vec<Call>) {
         sent,
         returned: Some((sent + 1, response)),
     }));
+}
+
+/// Returns the function of a change that may end access, and the arguments that name its user or role.
+fn subject(change: &Request, calls: &[Call]) -> Option<(&'static str, String)> {
+    let (f, named) = match change.f {
+        "read" | "write" | "ask" | "event" | "login" => return None,
+        "grant" if !change.arguments.contains_key("deny") => return None,
+        "create-user" => ("set-password", change),
+        "logout" => {
+            let mut requests = calls.iter().map(|it| &it.request);
+            let is_login =
+                |it: &&Request| it.f == "login" && it.get("token") == change.get("token");
+            ("logout", requests.find(is_login)?)
+        }
+        f => (f, change),
+    };
+    let mut names = ["user", "everyone", "member-role", "role"].into_iter();
+    let name = names.find(|it| named.arguments.contains_key(*it))?;
+    Some((
+        f,
+        format!("{} {}", name.trim_start_matches("member-"), named.get(name)),
+    ))
+}
+
+/// Returns calls in which the change `f` for `grantee` ends an access. Each new resource, token, role and user is `name`.
+fn test_change(f: &'static str, grantee: &str, name: &str) -> Vec<(Request, Response)> {
+    let user = format!("user {}", grantee.strip_prefix("user ").unwrap_or(name));
+    let (rule, token) = (
+        format!("action read resource {name}"),
+        format!("token {name}"),
+    );
+    let membership = format!("{} role {name}", grantee.replace("role ", "member-role "));
+    let mut calls = vec![
+        ("create-user", format!("{user} password p0")),
+        ("login", format!("{user} password p0 {token}")),
+    ];
+    calls.extend(
+        grantee
+            .starts_with("role ")
+            .then(|| ("give-role", format!("{user} {grantee}"))),
+    );
+    calls.extend(match f {
+        "take-role" => vec![
+            ("grant", format!("role {name} {rule}")),
+            ("give-role", membership.clone()),
+        ],
+        "give-role" => vec![
+            ("grant", format!("role {name} {rule} deny true")),
+            ("grant", format!("{grantee} {rule}")),
+        ],
+        _ => vec![("grant", format!("{grantee} {rule}"))],
+    });
+    let change = match f {
+        "revoke" => format!("{grantee} {rule}"),
+        "grant" => format!("{grantee} {rule} deny true"),
+        "take-role" | "give-role" => membership,
+        "set-password" => format!("{user} password p1"),
+        "logout" => token.clone(),
+        _ => grantee.to_owned(),
+    };
+    let ask = format!("{token} {rule}");
+    calls.extend([("ask", ask.clone()), (f, change)]);
+    let allowed = calls.iter().map(|(f, it)| (request(f, it), Ok(None)));
+    Vec::from_iter(allowed.chain([(request("ask", &ask), Err("denied"))]))
 }
 
 pub(crate) fn expiry(login: &Request) -> Option<Request> {

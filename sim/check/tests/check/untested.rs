@@ -1,0 +1,96 @@
+//! Tests that a change which no call tested keeps a history from passing, even beside one that was tested.
+
+use crate::evidence::{ALLOWED, DENIED, SETUP, history};
+use crate::logs::check;
+
+const OK: &str = ": ok";
+
+/// Checks a history that passes, followed by `calls`.
+fn assert_after_evidence(calls: &str, flags: &str, code: i32, expected: &str) {
+    let text = history(&format!("{SETUP}; revoke user a; {DENIED}; {calls}"));
+    let arguments = format!("check{flags} h");
+    check(&[("h", text.as_bytes())], &arguments, code, expected);
+}
+
+#[test]
+fn each_kind_of_change_needs_a_denial_for_each_user_or_role() {
+    let with_role = "grant role r; give-role user a role r";
+    let with_token = "grant user a; login user a token t; ask token t node east; logout token t; ask token t node east allowed false; login user a token u";
+    for (setup, caller, change) in [
+        ("grant user b", "user b", "revoke user b"),
+        (with_role, "user a", "revoke role r"),
+        (with_role, "user a", "take-role user a role r"),
+        (with_role, "user a", "delete-role role r"),
+        ("grant user a", "user a", "grant user a deny true"),
+        ("grant user a", "user a", "delete-user user a"),
+        (with_token, "token u", "set-password user a password p"),
+    ] {
+        let ask = format!("ask {caller} node east");
+        let calls = format!("{setup}; {ask}; {change}");
+        let (bound, pause) = (" --max-staleness=1s", "grant user c; ".repeat(3));
+        for flags in ["", bound] {
+            assert_after_evidence(&calls, flags, 5, "access ended on east");
+            assert_after_evidence(
+                &format!("{calls}; {ask} error timeout"),
+                flags,
+                5,
+                "access ended on east",
+            );
+            assert_after_evidence(&format!("{calls}; {ask} allowed false"), flags, 0, OK);
+        }
+        assert_after_evidence(
+            &format!("{calls}; {pause}{ask} allowed false"),
+            bound,
+            5,
+            "within 2 s",
+        );
+    }
+}
+
+#[test]
+fn one_member_tests_a_change_of_a_role() {
+    let calls = format!(
+        "grant role r; give-role user a role r; give-role user b role r; {ALLOWED}; ask user b node east; revoke role r; {DENIED}"
+    );
+    assert_after_evidence(&calls, "", 0, OK);
+}
+
+#[test]
+fn denial_of_a_new_token_is_evidence_only_if_no_token_is_reused() {
+    let setup = "grant user b; login user b token t; ask token t";
+    let rest = "revoke user b; login user b token u; ask token u allowed false";
+    let reused = format!("{setup}; ask token t; {rest}");
+    assert_after_evidence(&reused, "", 5, "k with token t");
+    assert_after_evidence(&format!("{reused}; ask token t allowed false"), "", 0, OK);
+    assert_after_evidence(&format!("{setup}; {rest}"), "", 0, OK);
+}
+
+#[test]
+fn grant_that_timed_out_neither_hides_nor_removes_evidence() {
+    let (timeout, grant) = ("grant user b error timeout", "grant user b");
+    for grants in [
+        format!("{timeout}; {grant}"),
+        format!("{grant}; {timeout}"),
+        timeout.to_owned(),
+    ] {
+        let calls = format!("{grants}; ask user b node west; revoke user b");
+        assert_after_evidence(&calls, "", 5, "access ended on west");
+        let text = history(&format!("{calls}; ask user b node west allowed false"));
+        check(&[("h", text.as_bytes())], "check h", 0, OK);
+    }
+}
+
+#[test]
+fn denial_must_end_in_time_to_test_a_bound() {
+    for (end, flags, code, expected) in [
+        ("5.902", "", 0, "1ms\nrevocations"),
+        ("6.102", "", 5, "on east within 2 s"),
+        ("3605.002", "", 5, "on east within 2 s"),
+        ("6.402", " --clock-tolerance 500ms", 0, "1ms\nrevocations"),
+        ("6.602", " --clock-tolerance 500ms", 5, "on east within 2 s"),
+    ] {
+        let text = history(&format!("{SETUP}; revoke user a; {DENIED}")).replace("5.002", end);
+        let arguments = format!("check --max-staleness=1s{flags} h");
+        check(&[("h", text.as_bytes())], &arguments, code, expected);
+    }
+}
