@@ -1,6 +1,6 @@
 //! Puts the calls of the model `auth` in the order of their times, and widens their intervals as a level allows.
 
-use super::call::{AuthCall, AuthOperation, AuthResponse, Caller, Phase};
+use super::call::{AuthOperation, AuthResponse, Caller, Phase};
 use super::model::{Auth, AuthCallEffects, Level};
 use super::reading::{Reading, duration};
 use gatehouse_judge::linearizability::{CallOutcome, History, RecordedCall};
@@ -69,7 +69,8 @@ impl Recording {
             call.end += tolerance;
         }
         let last = calls.iter().map(|call| call.end).max();
-        let expiries = calls.iter().filter_map(|call| expiry(call, reading));
+        let uses = first_uses(&calls);
+        let expiries = calls.iter().filter_map(|call| expiry(call, &uses, reading));
         let expiries = expiries.filter(|it| Some(it.start.min(it.end)) <= last);
         calls.extend(Vec::from_iter(expiries));
         let (mut times, ties) = number_events(&mut calls, clock, reading);
@@ -141,22 +142,53 @@ impl Recording {
     }
 }
 
-/// Returns the expiry of the token of `login`. It overlaps the events that have the same time.
-fn expiry(login: &TimedCall, reading: Reading) -> Option<TimedCall> {
+/// Returns the end of the first allowed call with each token. A label may be reused after a timeout, so only the calls
+/// that end after its last login began count.
+fn first_uses(calls: &[TimedCall]) -> BTreeMap<&Text, i128> {
+    let (mut last_logins, mut uses) = (BTreeMap::new(), BTreeMap::new());
+    for login in calls {
+        if let Some((token, _)) = login.call.issued_token() {
+            let last = last_logins.entry(token).or_insert(login.start);
+            *last = login.start.max(*last);
+        }
+    }
+    for TimedCall { call, end, .. } in calls {
+        if let AuthOperation::Access(Caller::Token(token), ..) = &call.call.operation
+            && call.answer().is_some_and(AuthResponse::is_allowed)
+            && last_logins.get(token).is_some_and(|start| start <= end)
+        {
+            let first = uses.entry(token).or_insert(*end);
+            *first = *end.min(first);
+        }
+    }
+    uses
+}
+
+/// Returns the expiry of the token of `login`. It overlaps the events that have the same time. If the login timed out, the
+/// first use of its token proves that it had been issued.
+fn expiry(login: &TimedCall, uses: &BTreeMap<&Text, i128>, reading: Reading) -> Option<TimedCall> {
     let AuthOperation::Login { ttl: Some(ttl), .. } = login.call.call.operation else {
         return None;
     };
-    let (mut call, ttl) = (login.call.clone(), reading.shifts(ttl));
-    let operation = AuthOperation::Expire(call.issued_token()?.0.clone());
-    call.call = AuthCall {
-        operation,
-        ..call.call
+    let (token, _) = login.call.issued_token()?;
+    let (issued_by, position) = match login.call.end {
+        CallOutcome::Answered { position, .. } => (Some(login.end), position),
+        _ => (uses.get(token).copied(), login.call.sent_position),
     };
+    let (mut call, ttl) = (login.call.clone(), reading.shifts(ttl));
+    call.call.operation = AuthOperation::Expire(token.clone());
     (call.client, call.sent) = ("the clock".into(), 0);
-    if let CallOutcome::Answered { answer, event, .. } = &mut call.end {
-        (*answer, *event) = (AuthResponse::Allowed(None), usize::MAX);
+    if issued_by.is_some() {
+        call.end = CallOutcome::Answered {
+            answer: AuthResponse::Allowed(None),
+            event: usize::MAX,
+            position,
+        };
     }
-    let (start, end) = (login.start + ttl[0], login.end + ttl[1]);
+    let (start, end) = (
+        login.start + ttl[0],
+        issued_by.unwrap_or(login.end) + ttl[1],
+    );
     Some(TimedCall { call, start, end })
 }
 

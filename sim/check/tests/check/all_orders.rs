@@ -43,7 +43,17 @@ fn is_valid(recorded: &[Call], level: Level) -> bool {
             call.returned = Some((end, Ok(Some(call.request.get("value")))));
         }
         if let Some(request) = expiry(&call.request).filter(|_| may_succeed(&call)) {
-            let returned = call.returned.as_ref().map(|(end, _)| (end + TTL, Ok(None)));
+            // The use of a token proves that a login which timed out had issued it.
+            let uses = recorded.iter().filter(|it| {
+                it.request.is_decision()
+                    && it.request.f != "login"
+                    && it.request.get("token") == request.get("token")
+            });
+            let ends = uses
+                .filter_map(|it| it.returned.as_ref())
+                .filter(|(end, response)| response.is_ok() && *end > call.sent);
+            let issued = call.returned.as_ref().or(ends.min_by_key(|(end, _)| end));
+            let returned = issued.map(|(end, _)| (end + TTL, Ok(None)));
             calls.push(Call {
                 request,
                 sent: call.sent + TTL,

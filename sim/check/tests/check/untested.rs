@@ -94,3 +94,34 @@ fn denial_must_end_in_time_to_test_a_bound() {
         check(&[("h", text.as_bytes())], &arguments, code, expected);
     }
 }
+
+#[test]
+fn token_of_a_login_that_timed_out_expires_after_its_first_use() {
+    let login = "login user a token t ttl 1.5 error timeout";
+    let (allowed, denied) = (
+        "ask token t node east",
+        "ask token t node east allowed false",
+    );
+    for (calls, code, expected) in [
+        (
+            format!("{allowed}; {allowed}; {allowed}"),
+            1,
+            "violation P6",
+        ),
+        (format!("{allowed}; {allowed}; {denied}"), 0, OK),
+        (format!("{denied}; {denied}; {allowed}; {allowed}"), 0, OK),
+        (
+            format!("{login}; {allowed}; {allowed}; {allowed}"),
+            1,
+            "violation P6",
+        ),
+        (format!("{allowed}; {login}; {allowed}"), 0, OK),
+    ] {
+        assert_after_evidence(
+            &format!("grant user a; {login}; {calls}"),
+            "",
+            code,
+            expected,
+        );
+    }
+}
