@@ -184,7 +184,7 @@ impl<'e> Arguments<'e> {
         Ok(Credentials { user, password })
     }
 
-    fn value(&mut self) -> Option<Text> {
+    pub(super) fn value(&mut self) -> Option<Text> {
         Some(self.unused.remove("value")?.canonical().as_ref().into())
     }
 

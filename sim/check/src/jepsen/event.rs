@@ -2,6 +2,7 @@
 
 use super::edn::{EdnValue, EdnValueWithOffset};
 use super::parse_error::JepsenParseError;
+use super::rows::is_success;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
@@ -27,6 +28,8 @@ pub(super) struct JepsenEvent<'t> {
     pub(super) node: Option<Cow<'t, str>>,
     /// The event's `:allowed` field, if it is a Boolean.
     pub(super) is_allowed: Option<bool>,
+    /// Whether an unknown field reports a success, as `:status 200` does.
+    pub(super) reports_success: bool,
     pub(super) has_error: bool,
     /// Keyword or number at the start of the event's `:error` field, such as `:net-timeout`.
     pub(super) error_code: Option<&'t str>,
@@ -107,12 +110,13 @@ impl<'t> JepsenEvent<'t> {
             "process", "type", "f", "key", "value", "index", "time", "error", "node", "allowed",
         ];
         let mut fields = [const { None }; NAMES.len()];
-        let mut unknown = Vec::new();
+        let (mut unknown, mut reports_success) = (Vec::new(), false);
         for (key, value) in pairs {
             let key_at = key.at;
             let key = name(key, "a key of an event")?;
             let field = NAMES.iter().position(|name| *name == key);
             if field.is_none() && !value.is_nil() {
+                reports_success |= is_success(&key, &value);
                 unknown.push(key);
             } else if field.is_some_and(|field| fields[field].replace(value).is_some()) {
                 return Err(JepsenParseError::new(
@@ -157,6 +161,7 @@ impl<'t> JepsenEvent<'t> {
             time: time.and_then(optional_name),
             node: node.and_then(optional_name),
             is_allowed: allowed.and_then(|form| boolean(&form, "allowed").ok()?),
+            reports_success,
             has_error: error.as_ref().is_some_and(|error| !error.is_nil()),
             error_code: error.as_ref().and_then(error_code),
         }))

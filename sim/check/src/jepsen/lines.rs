@@ -141,6 +141,7 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         time: None,
         node: None,
         is_allowed: None,
+        reports_success: false,
         has_error: has_reason,
         error_code: error_code
             .and_then(|word| as_denial(word.trim_matches('"')).or_else(|| as_error_code(word)))

@@ -57,6 +57,19 @@ const NO_ERROR: [&str; 9] = [
     "", "-", "<nil>", "nil", "null", "none", "ok", "success", "allowed",
 ];
 
+const HTTP_SUCCESSES: [&str; 3] = ["200", "201", "204"];
+
+/// Words that report a success, as the value of a status or as the name of a flag.
+const SUCCESS_WORDS: [&str; 7] = [
+    "ok",
+    "success",
+    "allow",
+    "allowed",
+    "granted",
+    "permitted",
+    "authorized",
+];
+
 type Fields<'t> = BTreeMap<&'static str, EdnValueWithOffset<'t>>;
 
 /// Whether `form`, the first value in a file, is a row and not an event.
@@ -80,7 +93,7 @@ pub(super) fn events<'t>(
     ignored: &mut BTreeSet<String>,
 ) -> Result<[JepsenEvent<'t>; 2], JepsenParseError> {
     let at = row.at;
-    let (mut fields, unread_outcome) = fields(row, ignored)?;
+    let (mut fields, unread_outcome, reports_success) = fields(row, ignored)?;
     let has_end_field = fields.contains_key("end");
     let [f, process, node, start, end, stage, allowed, error] = FIELDS.map(|it| fields.remove(it));
     let [f, process, node, start, end] =
@@ -144,6 +157,7 @@ pub(super) fn events<'t>(
             time,
             node: node.clone(),
             is_allowed: allowed.flatten(),
+            reports_success,
             has_error: error.is_some(),
             error_code: code.filter(|_| stage != JepsenEventType::Invoke),
         }
@@ -154,20 +168,21 @@ pub(super) fn events<'t>(
     ])
 }
 
-/// Returns the known fields, and the name of an unknown one that may report a failure.
+/// Returns the known fields, the name of an unknown one that may report a failure, and whether one reports a success.
 fn fields<'t>(
     row: EdnValueWithOffset<'t>,
     ignored: &mut BTreeSet<String>,
-) -> Result<(Fields<'t>, Option<String>), JepsenParseError> {
+) -> Result<(Fields<'t>, Option<String>, bool), JepsenParseError> {
     let EdnValue::Map(pairs) = row.kind else {
         return Err(JepsenParseError::new(row.at, "a call must be a map"));
     };
-    let (mut fields, mut unread_outcome) = (Fields::new(), None);
+    let (mut fields, mut unread_outcome, mut reports_success) = (Fields::new(), None, false);
     for (key, value) in pairs {
         let (at, key) = (key.at, name(key, "the name of a field")?.replace('_', "-"));
         match FIELDS.iter().chain(&ARGUMENTS).find(|name| **name == key) {
             None if is_outcome(&key.to_lowercase()) => {
-                if !is_one_of(&value, &NO_ERROR) && !is_one_of(&value, &["200", "201", "204"]) {
+                reports_success |= is_success(&key, &value);
+                if !is_one_of(&value, &NO_ERROR) && !is_one_of(&value, &HTTP_SUCCESSES) {
                     unread_outcome = Some(field_name(&key));
                 }
             }
@@ -181,7 +196,16 @@ fn fields<'t>(
             Some(name) => _ = fields.insert(name, value),
         }
     }
-    Ok((fields, unread_outcome))
+    Ok((fields, unread_outcome, reports_success))
+}
+
+/// Whether the unknown field `name` says that its call succeeded.
+pub(super) fn is_success(name: &str, value: &EdnValueWithOffset<'_>) -> bool {
+    let name = name.to_lowercase();
+    let last_word = name.rsplit(['-', '_']).next().unwrap_or_default();
+    let is_word = is_one_of(value, &HTTP_SUCCESSES) || is_one_of(value, &SUCCESS_WORDS);
+    is_outcome(&name) && is_word
+        || SUCCESS_WORDS.contains(&last_word) && is_one_of(value, &["true"])
 }
 
 pub(super) fn looks_empty(cell: &str) -> bool {

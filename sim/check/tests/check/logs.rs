@@ -420,7 +420,7 @@ fn empty_error_does_not_hide_an_allowed_read() {
             true,
             r#""s3cret""#,
             5,
-            "despite `allowed: true`: 1 (first on line 5)",
+            "or a returned value: 1 (first on line 5)",
         ),
         (false, "{}", 0, "1 denied, 1 unknown"),
     ] {

@@ -125,3 +125,43 @@ fn token_of_a_login_that_timed_out_expires_after_its_first_use() {
         );
     }
 }
+
+#[test]
+fn failed_call_with_a_sign_of_success_is_undecided() {
+    let write = r#"{:f write :user w :resource k :value 0 :error timeout :start 0.501 :end 0.502}"#;
+    for (setup, fields, code) in [
+        ("", ":value 7 :error slow :end 40.002", 5),
+        ("", ":value 7 :end nil", 5),
+        ("", ":value 7 :allowed false :end 40.002", 5),
+        ("", ":status 200 :error slow :end 40.002", 5),
+        ("", ":is_success true :type fail :error slow :end 40.002", 5),
+        (write, ":value 0 :error slow :end 40.002", 5),
+        ("", ":value 0 :error slow :end 40.002", 0),
+        ("", r#":value "" :allowed false :end 40.002"#, 0),
+        (
+            "",
+            ":value nil :status 504 :unauthorized true :error slow :end 40.002",
+            0,
+        ),
+        ("", ":status 200 :allowed false :end 40.002", 0),
+    ] {
+        let text = history(&format!("{SETUP}; revoke user a; {DENIED}"))
+            + &format!("{setup}\n{{:f read :user a :resource k :start 40.001 {fields}}}");
+        let expected = if code == 0 {
+            OK
+        } else {
+            "did not succeed despite"
+        };
+        check(&[("h", text.as_bytes())], "check h", code, expected);
+    }
+    let request = "{:process 0 :type :invoke :f :read :value {:user a :resource k}}";
+    for fields in [":status 200", ":value {:value 7}"] {
+        let text = format!("{request}\n{{:process 0 :type :info :f :read {fields}}}");
+        check(
+            &[("h", text.as_bytes())],
+            "check h",
+            5,
+            "did not succeed despite",
+        );
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::super::auth_arguments::Arguments;
 use super::super::calls::build_history;
-use super::super::event::{JepsenEvent, JepsenEventType, field_name};
+use super::super::event::{JepsenEvent, JepsenEventType, as_denial, field_name};
 use super::super::parse_error::JepsenParseError;
 use super::super::source::Source;
 use super::decoder::AuthEventDecoder;
@@ -28,6 +28,9 @@ const HARMLESS_FIELDS: &str =
 
 /// The field in which `auth_recorder.py` says why it gave up.
 const GAVE_UP: &str = "gave-up";
+
+/// Values that a program may log for a read that returned none, such as Go's zero values.
+const ZERO_VALUES: [&str; 6] = ["\"\"", "0", "\"0\"", "false", "[]", "{}"];
 
 const UNCERTAIN_UNIT: &str = "the unit of the times is uncertain";
 const SET_UNIT: &str = "set it with --time-unit";
@@ -270,16 +273,14 @@ impl AuthReader {
             .extend(summary("errors read as unknown outcomes", &|it| {
                 source.has_rows() && it.has_error && it.stage == JepsenEventType::Info
             }));
+        let writes = source.events.iter().filter(|it| it.f == "write");
+        let written = BTreeSet::from_iter(writes.filter_map(|it| Arguments::of(it).ok()?.value()));
         let contradictions = summary(
-            "calls that did not succeed despite `allowed: true`",
-            &|it| {
-                let flag = || Arguments::of(it).ok()?.flag("allowed").ok()?;
-                matches!(it.stage, JepsenEventType::Info | JepsenEventType::Fail)
-                    && it.is_allowed.or_else(flag) == Some(true)
-            },
+            "calls that did not succeed despite `allowed: true`, a successful status or a returned value",
+            &|it| contradicts_its_failure(it, source.has_rows(), &written),
         );
         if let Some(cause) = contradictions {
-            self.doubt(cause, "if such a call was allowed, give it an end and no error; otherwise remove `allowed`");
+            self.doubt(cause, "if such a call was allowed, give it an end and no error; otherwise remove that field");
         }
     }
 
@@ -307,4 +308,31 @@ impl AuthReader {
             );
         }
     }
+}
+
+/// Whether `event` ends a call that was not allowed, but has a sign that it was. `written` holds the values of all writes.
+fn contradicts_its_failure(
+    event: &JepsenEvent<'_>,
+    is_row: bool,
+    written: &BTreeSet<Text>,
+) -> bool {
+    let mut arguments = Arguments::of(event).ok();
+    let flag = arguments.as_mut().and_then(|it| it.flag("allowed").ok()?);
+    let is_allowed = event.is_allowed.or(flag);
+    let has_failed = match event.stage {
+        JepsenEventType::Invoke => false,
+        JepsenEventType::Ok => is_allowed == Some(false),
+        JepsenEventType::Fail | JepsenEventType::Info => true,
+    };
+    // Many APIs send a denial in the body of a successful response.
+    let is_denied = is_allowed == Some(false) || event.error_code.and_then(as_denial).is_some();
+    let is_delivery = event.f == "event" && is_row && event.stage == JepsenEventType::Info;
+    let value = arguments.and_then(|mut it| it.value());
+    let has_value = value.is_some_and(|it| {
+        it.as_str() != "nil" && (written.contains(&it) || !ZERO_VALUES.contains(&it.as_str()))
+    });
+    has_failed
+        && (is_allowed == Some(true)
+            || event.reports_success && !is_denied
+            || has_value && (event.f == "read" || is_delivery))
 }
