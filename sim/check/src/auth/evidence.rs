@@ -3,6 +3,7 @@
 use super::call::{AuthOperation, Grantee};
 use super::conditions::Conditions;
 use super::delays::{ChangeDelay, ChangeKind, Delays};
+use super::ineffective::IneffectiveRevocations;
 use super::model::{Auth, AuthCallEffects, Level};
 use super::periods::Moments;
 use super::recording::Recording;
@@ -43,6 +44,8 @@ struct Evidence<'h> {
     nodes: BTreeMap<&'h Option<Text>, NodeEvidence<'h>>,
     /// A call that was allowed after a change, with that change, if no denial followed in time.
     lingering: Option<[&'h Call; 2]>,
+    /// A revocation that removed nothing, with a later call that another grant allowed.
+    ineffective: Option<[&'h Call; 2]>,
     /// The first moment after each revocation, with each node at which all of a user's calls then failed or timed out.
     unanswered: BTreeSet<(usize, &'h Option<Text>)>,
 }
@@ -68,14 +71,19 @@ pub(super) fn require_ended_access(
             .collect(),
         nodes: BTreeMap::new(),
         lingering: None,
+        ineffective: None,
         unanswered: BTreeSet::new(),
     };
     let classes = conditions.access_classes();
+    let ineffective = IneffectiveRevocations::new(history, &mut conditions);
     for class in &classes {
-        let permission = conditions.paths(class)?.condition();
+        let paths = conditions.paths(class)?;
+        evidence.ineffective = evidence
+            .ineffective
+            .or_else(|| ineffective.find(class, &paths, &conditions));
         let permission = conditions
             .bounds
-            .of(&permission, class.count_calls())
+            .of(&paths.condition(), class.count_calls())
             .possible;
         for group in &class.groups {
             let callers = Vec::from_iter(group.by_caller.iter().map(|(caller, ids)| {
@@ -103,17 +111,9 @@ pub(super) fn require_ended_access(
         evidence.add(&permission, &[(Moments::all(), &ids)]);
     }
     let describe = |call: &Call| describe_call(&model, history, call);
-    let unused = calls.iter().find(|call| {
-        matches!(&call.call.operation, AuthOperation::Grant(to, rule)
-            if rule.is_deny_rule && call.answer().is_some() && !conditions.used_deny_rules.contains(&(to, rule)))
-    });
-    let verdict = evidence.verdict(describe).or_else(|| {
-        let advice = "check its fields, and add a call that it must deny".to_owned();
-        Some(evidence.untested(
-            "a deny rule applies to no call",
-            vec![describe(unused?), advice],
-        ))
-    });
+    let verdict = evidence
+        .verdict(describe)
+        .or_else(|| evidence.unmatched_verdict(&conditions, describe));
     if verdict.is_none() {
         warnings.extend(evidence.unanswered_warning(describe));
     }
@@ -288,6 +288,31 @@ impl<'h> Evidence<'h> {
             format!("{subject} was not tested: {cause}"),
             explanation,
         )
+    }
+
+    /// Returns `undecided` if a revocation or a deny rule missed the access that it was meant to end.
+    fn unmatched_verdict(
+        &self,
+        conditions: &Conditions<'h>,
+        describe: impl Fn(&Call) -> String,
+    ) -> Option<Verdict> {
+        if let Some([revocation, allowed]) = self.ineffective {
+            let explanation = vec![
+                describe(revocation),
+                format!("  is followed by {}", describe(allowed)),
+                "revoke the grant or role that gives this access, with exactly its fields; leave out a revocation that was meant to remove nothing".to_owned(),
+            ];
+            return Some(self.untested("a revocation removed nothing", explanation));
+        }
+        let unused = self.recording.history.calls.iter().find(|call| {
+            matches!(&call.call.operation, AuthOperation::Grant(to, rule)
+                if rule.is_deny_rule && call.answer().is_some() && !conditions.used_deny_rules.contains(&(to, rule)))
+        })?;
+        let advice = "check its fields, and add a call that it must deny".to_owned();
+        Some(self.untested(
+            "a deny rule applies to no call",
+            vec![describe(unused), advice],
+        ))
     }
 
     fn verdict(&self, describe: impl Fn(&Call) -> String) -> Option<Verdict> {

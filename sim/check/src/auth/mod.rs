@@ -24,6 +24,7 @@ mod violations;
 mod coverage;
 mod delays;
 mod evidence;
+mod ineffective;
 mod measure;
 mod report;
 

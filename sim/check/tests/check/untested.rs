@@ -165,3 +165,34 @@ fn failed_call_with_a_sign_of_success_is_undecided() {
         );
     }
 }
+
+#[test]
+fn revocation_that_removes_nothing_while_its_access_goes_on_is_undecided() {
+    let (role, cause) = (
+        "grant role r; give-role user a role r",
+        "a revocation removed nothing",
+    );
+    let taken = format!("{role}; {ALLOWED}; take-role user a role r; {DENIED}");
+    for (calls, code, expected) in [
+        (format!("{role}; revoke user a; {ALLOWED}"), 5, cause),
+        (
+            format!("{taken}; grant everyone true; take-role user a role r; {ALLOWED}"),
+            5,
+            cause,
+        ),
+        (format!("revoke user a; {role}; {ALLOWED}"), 0, OK),
+        (
+            format!("{role}; grant user a; revoke user a; {ALLOWED}"),
+            0,
+            OK,
+        ),
+        (format!("{role}; revoke user a; {taken}"), 0, OK),
+        (
+            format!("{role}; revoke user a; {ALLOWED}; grant user a"),
+            0,
+            OK,
+        ),
+    ] {
+        assert_after_evidence(&calls, "", code, expected);
+    }
+}
