@@ -3,22 +3,47 @@
 use crate::delays::{ChangeKind, DelayRange, DelaySummary, Delays};
 use crate::output::print_wrapped;
 use gatehouse_judge::abbreviate::abbreviated;
+use std::cmp::Reverse;
 use std::io::{self, Write};
 use std::time::Duration;
 
+/// Maximum number of nodes that are printed for each kind of change.
+const NODES_MAX: usize = 8;
+
 pub(crate) fn print(out: &mut impl Write, delays: &Delays) -> io::Result<()> {
-    let summaries = delays.summaries.iter().flat_map(|summary| {
-        let indent = if summary.node.is_some() { "  " } else { "" };
-        let details = details(summary)
-            .into_iter()
-            .map(move |line| format!("{indent}    {line}"));
-        [format!("{indent}{}", heading(summary))]
-            .into_iter()
-            .chain(details)
-    });
-    summaries
-        .chain(came_back(delays))
-        .try_for_each(|line| print_wrapped(out, abbreviated(&line)))
+    let mut lines = Vec::new();
+    for group in delays
+        .summaries
+        .chunk_by(|one, other| one.kind == other.kind)
+    {
+        let (all, mut nodes): (Vec<_>, Vec<_>) = group.iter().partition(|it| it.node.is_none());
+        let omitted = nodes.len().saturating_sub(NODES_MAX);
+        if omitted > 0 {
+            nodes.sort_by_key(|it| {
+                Reverse((
+                    it.longest.at_least,
+                    it.longest.at_most.unwrap_or(Duration::MAX),
+                ))
+            });
+            nodes.truncate(NODES_MAX);
+        }
+        for summary in all.into_iter().chain(nodes) {
+            let indent = if summary.node.is_some() { "  " } else { "" };
+            lines.push(format!("{indent}{}", heading(summary)));
+            lines.extend(
+                details(summary)
+                    .iter()
+                    .map(|line| format!("{indent}    {line}")),
+            );
+        }
+        if omitted > 0 {
+            lines.push(format!("  other nodes, none of them slower: {omitted}"));
+        }
+    }
+    lines.extend(came_back(delays));
+    lines
+        .iter()
+        .try_for_each(|line| print_wrapped(out, abbreviated(line)))
 }
 
 pub(crate) fn heading(summary: &DelaySummary) -> String {

@@ -196,3 +196,27 @@ fn revocation_that_removes_nothing_while_its_access_goes_on_is_undecided() {
         assert_after_evidence(&calls, "", code, expected);
     }
 }
+
+#[test]
+fn summary_names_only_the_slowest_nodes() {
+    let asks = |outcome| {
+        String::from_iter((10..40).map(|it| format!("; ask user a node n{it} allowed {outcome}")))
+    };
+    let calls = format!(
+        "grant user a{}; revoke user a; ask user a node n25{}",
+        asks(true),
+        asks(false)
+    );
+    let text = history(&calls);
+    for expected in [
+        "denied after 17.1 s\n  on n25: 1 tested, 1 late",
+        "on n33: 1 tested, 0 late; all denied after 25.1 s\n  other nodes, none of them slower: 22\ngrants",
+    ] {
+        check(
+            &[("h", text.as_bytes())],
+            "check --allow-stale h",
+            0,
+            expected,
+        );
+    }
+}
