@@ -28,11 +28,22 @@ type Call = RecordedCall<Auth>;
 /// user separately, so only the repetitions of one subject share their evidence.
 type Subject = (&'static str, Grantee);
 
+/// The call that shows the end of an access.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Witness {
+    /// A write that a stream did not deliver. A stream has no denials.
+    Write,
+    Denial,
+}
+
+/// A witness and the subject of its change. `None` stands for an expiry, for which any denial will do.
+type Requirement = (Witness, Option<Subject>);
+
 #[derive(Default)]
 struct NodeEvidence<'h> {
-    /// Allowed calls with the change that ended their access. `None` stands for an expiry, for which any denial will do.
-    needed: BTreeMap<Option<Subject>, [&'h Call; 2]>,
-    shown: BTreeSet<Option<Subject>>,
+    /// Allowed calls with the change that ended their access.
+    needed: BTreeMap<Requirement, [&'h Call; 2]>,
+    shown: BTreeSet<Requirement>,
 }
 
 struct Evidence<'h> {
@@ -41,9 +52,11 @@ struct Evidence<'h> {
     /// Time after a change within which a denial must end, if there is a bound.
     deadline: Option<Duration>,
     by_response: BTreeMap<usize, &'h Call>,
+    /// The successful writes to each resource, in the order of their requests.
+    writes: BTreeMap<&'h Text, Vec<&'h Call>>,
     nodes: BTreeMap<&'h Option<Text>, NodeEvidence<'h>>,
     /// A call that was allowed after a change, with that change, if no denial followed in time.
-    lingering: Option<[&'h Call; 2]>,
+    lingering: Option<(Witness, [&'h Call; 2])>,
     /// A revocation that removed nothing, with a later call that another grant allowed.
     ineffective: Option<[&'h Call; 2]>,
     /// The first moment after each revocation, with each node at which all of a user's calls then failed or timed out.
@@ -61,19 +74,7 @@ pub(super) fn require_ended_access(
     // A history passes only if it is valid in this reading, so the evidence may rest on it.
     let mut conditions = Conditions::new(&model, history, UnknownChanges::InOrder);
     let calls = &history.calls;
-    let mut evidence = Evidence {
-        recording,
-        model: &model,
-        deadline: bound.map(deadline),
-        by_response: calls
-            .iter()
-            .map(|it| (it.interval().returned, it))
-            .collect(),
-        nodes: BTreeMap::new(),
-        lingering: None,
-        ineffective: None,
-        unanswered: BTreeSet::new(),
-    };
+    let mut evidence = Evidence::new(recording, &model, bound);
     let classes = conditions.access_classes();
     let ineffective = IneffectiveRevocations::new(history, &mut conditions);
     for class in &classes {
@@ -94,6 +95,9 @@ pub(super) fn require_ended_access(
                 )
             }));
             evidence.add(&permission, &callers);
+            for (credential, ids) in &callers {
+                evidence.add_streams(&permission, credential, ids);
+            }
             let ids = group.by_caller.values().flatten();
             evidence.add_unanswered(&permission, ids.chain(&group.unanswered));
         }
@@ -150,6 +154,27 @@ fn place(node: Option<&str>) -> String {
 }
 
 impl<'h> Evidence<'h> {
+    fn new(recording: &'h Recording, model: &'h Auth, bound: Option<Duration>) -> Self {
+        let calls = recording.history.calls.iter();
+        let mut writes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for call in calls.clone().filter(|it| is_allowed(it)) {
+            if let Some((resource, _)) = call.call.operation.written() {
+                writes.entry(resource).or_default().push(call);
+            }
+        }
+        Evidence {
+            recording,
+            model,
+            deadline: bound.map(deadline),
+            by_response: calls.map(|it| (it.interval().returned, it)).collect(),
+            writes,
+            nodes: BTreeMap::new(),
+            lingering: None,
+            ineffective: None,
+            unanswered: BTreeSet::new(),
+        }
+    }
+
     /// Adds the calls of one user that need one permission. Each caller comes with the periods in which it may be valid.
     fn add(&mut self, permission: &Moments, callers: &[(Moments, &[usize])]) {
         // The first allowed call of each caller at each node, and the calls after each loss. A loss of the permission
@@ -157,6 +182,8 @@ impl<'h> Evidence<'h> {
         let (mut first_allowed, mut after_loss) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for (caller, (credential, ids)) in callers.iter().enumerate() {
             let calls = ids.iter().map(|id| &self.recording.history.calls[*id]);
+            // An event without a node does not say where to look for a denial.
+            let calls = calls.filter(|it| it.call.node.is_some() || !it.call.operation.is_event());
             for call in calls.filter(|call| call.answer().is_some()) {
                 let (node, interval) = (&call.call.node, call.interval());
                 let is_allowed = call.may_succeed();
@@ -177,7 +204,7 @@ impl<'h> Evidence<'h> {
                 }
                 let ends = [credential, permission].map(|it| it.last_end(interval.returned));
                 if let Some(end) = ends.into_iter().flatten().min().filter(|_| is_allowed) {
-                    self.need(call, end);
+                    self.need(Witness::Denial, call, end);
                 }
             }
         }
@@ -199,23 +226,68 @@ impl<'h> Evidence<'h> {
                 .iter()
                 .any(|(it, by)| !reuses_tokens || was_allowed(Some(*by), it))
             {
-                self.show(node, since);
+                self.show(Witness::Denial, node, since);
             }
             if let Some((late, _)) = calls.last().filter(|_| denials.is_empty()) {
-                self.add_late(late, owner.map_or(permission, |it| &callers[it].0), since);
+                self.add_late(
+                    Witness::Denial,
+                    late,
+                    owner.map_or(permission, |it| &callers[it].0),
+                    since,
+                );
             }
         }
     }
 
-    /// Notes that `late` was allowed although `access` had ended at `since`, and that no denial followed in time.
-    fn add_late(&mut self, late: &'h Call, access: &Moments, since: usize) {
-        self.need(late, since);
+    /// Requires a write after the last event that one caller received before, or despite, each loss of access.
+    fn add_streams(&mut self, permission: &Moments, credential: &Moments, ids: &[usize]) {
+        let calls = ids.iter().map(|id| &self.recording.history.calls[*id]);
+        let mut last_events = BTreeMap::new();
+        for event in calls.filter(|it| it.call.operation.is_event() && is_allowed(it)) {
+            let ends = [credential, permission].map(|it| it.last_end(event.interval().returned));
+            let since = ends.into_iter().flatten().min();
+            if let Some(since) =
+                since.filter(|it| self.change_before(*it).is_some_and(|it| !is_expiry(it)))
+            {
+                let last = last_events
+                    .entry((&event.call.node, since))
+                    .or_insert(event);
+                *last = std::cmp::max_by_key(*last, event, |it| it.sent);
+            }
+        }
+        for ((node, since), event) in last_events {
+            let access = Moments::Intersection([permission.clone(), credential.clone()].into());
+            let writes = event.revealed().and_then(|(it, _)| self.writes.get(it));
+            let writes = writes.map_or(&[][..], Vec::as_slice);
+            // An event begins with the write of its value.
+            let next = writes.partition_point(|it| it.sent < since || it.sent <= event.sent);
+            let is_shown = writes
+                .get(next)
+                .map(|it| it.interval())
+                .is_some_and(|write| {
+                    access.last_until(write.returned) < Some(since)
+                        && self.is_in_time(since, write.returned)
+                });
+            self.need(Witness::Write, event, since);
+            if is_shown {
+                self.show(Witness::Write, node, since);
+            } else if event.sent >= since {
+                self.add_late(Witness::Write, event, &access, since);
+            }
+        }
+    }
+
+    /// Notes that `late` was allowed although `access` had ended at `since`, and that no witness followed in time.
+    fn add_late(&mut self, witness: Witness, late: &'h Call, access: &Moments, since: usize) {
+        self.need(witness, late, since);
         // Access cannot outlast the deadline if it is granted again, or the history ends, before then.
         let end = access.complement().last_end(since);
         let end = end.unwrap_or(self.recording.times.len());
         if !self.is_in_time(since, end.saturating_sub(1)) {
             let change = self.change_before(since).filter(|it| !is_expiry(it));
-            self.lingering = self.lingering.or(change.map(|change| [late, change]));
+            self.lingering = self
+                .lingering
+                .or(change.map(|change| (witness, [late, change])));
         }
     }
 
@@ -260,17 +332,17 @@ impl<'h> Evidence<'h> {
     }
 
     /// Notes that the access of `allowed` was gone from the moment `since`.
-    fn need(&mut self, allowed: &'h Call, since: usize) {
+    fn need(&mut self, witness: Witness, allowed: &'h Call, since: usize) {
         if let Some(change) = self.change_before(since) {
             let evidence = self.nodes.entry(&allowed.call.node).or_default();
             evidence
                 .needed
-                .insert(subject(self.model, change), [allowed, change]);
+                .insert((witness, subject(self.model, change)), [allowed, change]);
         }
     }
 
     /// Notes that `node` followed the change that had ended at the moment `since`.
-    fn show(&mut self, node: &'h Option<Text>, since: usize) {
+    fn show(&mut self, witness: Witness, node: &'h Option<Text>, since: usize) {
         let subject = self
             .change_before(since)
             .and_then(|it| subject(self.model, it));
@@ -278,7 +350,7 @@ impl<'h> Evidence<'h> {
             .entry(node)
             .or_default()
             .shown
-            .extend([None, subject]);
+            .extend([(witness, None), (witness, subject)]);
     }
 
     fn untested(&self, cause: &str, explanation: Vec<String>) -> Verdict {
@@ -332,31 +404,52 @@ impl<'h> Evidence<'h> {
         }
         let missing = self.nodes.values().filter_map(|evidence| {
             let mut needed = evidence.needed.iter();
-            let (_, calls) = needed.rfind(|(subject, _)| !evidence.shown.contains(subject))?;
-            Some(calls)
+            let ((witness, _), calls) = needed.rfind(|(it, _)| !evidence.shown.contains(it))?;
+            Some((*witness, *calls))
         });
         let mut missing = Vec::from_iter(missing.take(NODES_MAX));
-        missing.extend(self.lingering.as_ref().filter(|_| missing.is_empty()));
-        let (mut places, mut explanation) = (Vec::new(), Vec::new());
-        for [allowed, change] in missing {
+        missing.extend(self.lingering.filter(|_| missing.is_empty()));
+        let (mut places, mut explanation, mut advice) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for (witness, [allowed, change]) in missing {
             let place = place(allowed.call.node.as_deref());
+            let (what, remedy) = match witness {
+                Witness::Write => (
+                    "a write that is not delivered, unlike",
+                    "keep writing to the resource until a value is not delivered",
+                ),
+                Witness::Denial if allowed.call.operation.is_event() => (
+                    "a later denial of the stream of",
+                    "`ask` that node for `read` on the resource until it is denied",
+                ),
+                Witness::Denial => (
+                    "a later denial of",
+                    "keep repeating the call until it is denied",
+                ),
+            };
             explanation.extend([
-                format!("missing{place}: a later denial of {}", describe(allowed)),
+                format!("missing{place}: {what} {}", describe(allowed)),
                 format!("  after {}", describe(change)),
             ]);
             places.push(place);
+            advice.insert(remedy);
         }
         places.first()?;
         let limit = String::from_iter(
             self.deadline
                 .map(|it| format!(" within {} s", it.as_secs_f64())),
         );
-        explanation.push(format!(
-            "after the change, keep repeating the call until it is denied{limit}"
-        ));
+        explanation.extend(
+            advice
+                .iter()
+                .map(|it| format!("after the change, {it}{limit}")),
+        );
         let cause = format!("no call shows that access ended{}{limit}", places.join(","));
         Some(self.untested(&cause, explanation))
     }
+}
+
+fn is_allowed(call: &Call) -> bool {
+    call.answer().is_some() && call.may_succeed()
 }
 
 /// Returns `None` for an expiry.

@@ -220,3 +220,42 @@ fn summary_names_only_the_slowest_nodes() {
         );
     }
 }
+
+#[test]
+fn stream_needs_a_write_that_it_does_not_deliver_and_a_denial_at_its_node() {
+    let write = |value| format!("write user w resource k value {value}");
+    let event = |value| format!("event user a resource k value {value}");
+    let (first, second, third) = (write(1), write(2), write(3));
+    let (late, pause) = (event(2), "grant user c; ".repeat(9));
+    let (no_write, no_denial) = ("keep writing to the resource", "`ask` that node for `read`");
+    for (node, calls, code, expected) in [
+        ("", second.clone(), 0, OK),
+        (" node east", second.clone(), 0, OK),
+        (" node west", second.clone(), 5, no_denial),
+        (
+            " node west",
+            format!("{second}; ask user a node west allowed false"),
+            0,
+            OK,
+        ),
+        ("", DENIED.to_owned(), 5, no_write),
+        ("", format!("{second} error timeout"), 5, no_write),
+        ("", format!("grant user a; {second}"), 5, no_write),
+        ("", format!("{pause}{second}"), 5, no_write),
+        ("", format!("{second}; {late}"), 5, no_write),
+        ("", format!("{second}; {late}; {third}"), 0, OK),
+    ] {
+        let text = "{:f grant :user w :action write :resource k :start 0.501 :end 0.502}\n"
+            .to_owned()
+            + &history(&format!(
+                "{SETUP}; {first}; {}{node}; revoke user a; {DENIED}; {calls}",
+                event(1)
+            ));
+        check(
+            &[("h", text.as_bytes())],
+            "check --max-staleness=4s h",
+            code,
+            expected,
+        );
+    }
+}

@@ -166,6 +166,10 @@ pub(crate) fn add_evidence(calls: &mut Vec<Call>) {
     let requests = calls.iter().map(|it| &it.request);
     let requests = requests.chain(added.iter().map(|(it, _)| it));
     subjects.extend(requests.filter_map(|it| subject(it, calls)));
+    added.push((
+        request("grant", "user writer action write prefix z"),
+        Ok(None),
+    ));
     for (number, (f, grantee)) in subjects.iter().enumerate() {
         added.extend(test_change(f, grantee, &format!("z{number}")));
     }
@@ -239,7 +243,14 @@ fn test_change(f: &'static str, grantee: &str, name: &str) -> Vec<(Request, Resp
         _ => grantee.to_owned(),
     };
     let ask = format!("{token} {rule}");
-    calls.extend([("ask", ask.clone()), (f, change)]);
+    let write = |value| {
+        (
+            "write",
+            format!("user writer resource {name} value {value}"),
+        )
+    };
+    let event = ("event", format!("{token} resource {name} value 1"));
+    calls.extend([("ask", ask.clone()), write(1), event, (f, change), write(2)]);
     let allowed = calls.iter().map(|(f, it)| (request(f, it), Ok(None)));
     Vec::from_iter(allowed.chain([(request("ask", &ask), Err("denied"))]))
 }
