@@ -259,3 +259,18 @@ fn stream_needs_a_write_that_it_does_not_deliver_and_a_denial_at_its_node() {
         );
     }
 }
+
+#[test]
+fn whole_seconds_with_durations_in_tenths_are_rounded_beside_a_finer_log() {
+    let web = "f,user,resource,allowed,start,end\nread,a,k,true,10,10.2\nread,a,k,true,20,20.3\nread,a,k,false,22,22.1";
+    for (grant, revoke, code, expected) in [
+        ("1.104,1.107", "20.101,20.103", 5, "at a resolution of 1 s"),
+        ("1.0,1.1", "19.0,19.1", 1, "violation P2"),
+    ] {
+        let admin = format!(
+            "f,user,action,resource,start,end\ngrant,a,read,k,{grant}\nrevoke,a,read,k,{revoke}"
+        );
+        let files = [("a", admin.as_bytes()), ("w", web.as_bytes())];
+        check(&files, "check --merge a w", code, expected);
+    }
+}

@@ -57,7 +57,8 @@ pub(super) fn readings(
             steps.into_iter().flatten().max()?,
         );
         // A web server logs a rounded time and an exact duration. Their sum has more digits, but the same error.
-        let has_durations = coarse >= MILLISECOND && coarse > CHANCE_FACTOR * fine;
+        // Times such as 1.0 to 1.1 count as exact unless another log is finer, because people write examples that way.
+        let has_durations = coarse >= MILLISECOND && coarse > CHANCE_FACTOR * finest;
         Some((log, if has_durations { coarse } else { fine }))
     }));
     resolutions.retain(|_, resolution| *resolution > CHANCE_FACTOR * finest);
