@@ -8,7 +8,7 @@ mod memory;
 use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::History;
 use gatehouse_judge::synthetic;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::verdict_of;
 use memory::peak_kib;
 use std::error::Error;
@@ -81,7 +81,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
 
 /// Saves the history to a file and loads it again. Returns the CPU time of the load, in seconds.
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
-fn measure_reload(history: History) -> Result<f64, Box<dyn Error>> {
+fn measure_reload(mut history: History) -> Result<f64, Box<dyn Error>> {
+    history.finish(Verdict::ok());
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.jsonl");
     let events = history.events.len();

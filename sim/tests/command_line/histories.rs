@@ -108,7 +108,7 @@ fn check_command_reads_a_history_from_a_pipe() {
 fn check_command_reports_whether_the_recorded_run_finished() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
-    let unknown_end_note = "whether the cluster recovered after the faults";
+    let unknown_end_note = "undecided coverage: the history lacks its last event";
     let unfinished = ": undecided P17: the run did not finish";
     for (limit_ms, code, expected) in [(60_000, 0, ": ok"), (100, 5, unfinished)] {
         let plan = report.path().join(format!("limited-{limit_ms}.toml"));
@@ -140,20 +140,21 @@ fn check_command_reports_whether_the_recorded_run_finished() {
         if code != 0 {
             continue;
         }
-        // Rewrite the history without its final `over` event, as an older release would have written it.
+        // Rewrite the history without its final `over` event.
         let text = std::fs::read_to_string(&history).unwrap();
         let mut lines: Vec<&str> = text.lines().collect();
         let (end, over) = (lines.pop().unwrap(), lines.pop().unwrap());
         assert!(over.contains("\"over\""), "{over}");
         let events = lines.len() - 1;
         assert_eq!(end, format!("{{\"end\":{}}}", events + 1));
-        let older = report.path().join("older.jsonl");
+        let cut = report.path().join("cut.jsonl");
         std::fs::write(
-            &older,
+            &cut,
             format!("{}\n{{\"end\":{events}}}\n", lines.join("\n")),
         )
         .unwrap();
-        let checked = simulate(report.path(), &["check", older.to_str().unwrap()]);
+        let checked = simulate(report.path(), &["check", cut.to_str().unwrap()]);
+        assert_eq!(checked.status.code(), Some(5), "{}", stdout(&checked));
         assert!(
             stdout(&checked).contains(unknown_end_note),
             "{}",

@@ -9,6 +9,7 @@ mod doubts;
 mod evidence;
 mod growth;
 mod logs;
+mod own_histories;
 mod rounding;
 mod store;
 mod untested;

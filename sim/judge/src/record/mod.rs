@@ -563,8 +563,8 @@ pub enum HistoryEventKind {
         records: Box<[workload::WorkloadRecord]>,
     },
 
-    /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
-    /// the history does not record this event.
+    /// The run ended. This is the last event. Release 0.1 of the simulator did not record it, nor did `gatehouse-live` up
+    /// to release 0.8.
     Over {
         /// A failure that the simulator detected during the run, and that the other events do not show. An example is a
         /// cluster that made no progress. `None` if the simulator detected no such failure.

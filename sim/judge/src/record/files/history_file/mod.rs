@@ -20,9 +20,11 @@ mod tests;
 pub use crate::record::FORMAT;
 pub use header::{HeaderCheck, MEMBERS_MAX};
 
+use crate::property::Property;
 use crate::record::files::input_file;
 use crate::record::validation::EventValidator;
 use crate::record::{FORMAT_VERSION, History};
+use crate::verdict::Verdict;
 use line::EventLine;
 use line_error::HistoryFileLineError;
 use serde::{Deserialize, Serialize};
@@ -79,7 +81,7 @@ pub enum HistoryError {
     },
 }
 
-/// Reads a history from a file.
+/// Reads a history from a file. If the event that ends the run was removed, the history ends as `undecided`.
 ///
 /// # Errors
 /// Returns a [`HistoryError`] that describes the first problem in the file. For example, timestamps must not decrease,
@@ -163,6 +165,13 @@ fn decode_history(
     let mut history = History { header, events };
     if history.header.version == 1 {
         upgrade::from_version_1(&mut history);
+    }
+    // In format version 1, only the simulator recorded the end, and its first release did not.
+    let records_end = !history.header.was_upgraded || history.header.plan_hash.is_some();
+    if records_end && history.end().is_none() {
+        let sentence = "the history lacks its last event, `over`, so it does not show that the run met its \
+                        expectations and recovered from its faults; record the run again";
+        history.finish(Verdict::undecided(Property::Coverage, sentence.to_owned()));
     }
     Ok(history)
 }

@@ -352,7 +352,8 @@ fn saved_history_loads_unchanged() {
     .concat();
     let event = |what| Event { at_us: 17, what };
     let events = kinds.into_iter().map(event).collect();
-    let history = History { header, events };
+    let mut history = History { header, events };
+    history.finish(Verdict::ok());
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
     save_history(&path, &history).unwrap();
