@@ -31,8 +31,6 @@ const CHECKPOINT_EVENTS: usize = 32;
 pub(super) struct BeamSearch<'p, 'h, M: Model> {
     model: &'p M,
     part: &'p HistoryPartition<'h, M>,
-    /// The calls that have an unknown outcome, in groups of identical calls. Each group is in the order of sending.
-    groups: Vec<Vec<usize>>,
     beam: BeamSearchState<M::State>,
     /// Earlier copies of the beam, oldest first, from which the search can start again.
     checkpoints: Vec<BeamSearchState<M::State>>,
@@ -72,10 +70,12 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         if part.concurrency() > InProgressCallBitSet::CAPACITY {
             return None;
         }
-        let groups = part.identical_optional_calls();
         let beam = BeamSearchState {
             event: 0,
-            candidates: vec![PartialLinearization::initial(model.begin(), groups.len())],
+            candidates: vec![PartialLinearization::initial(
+                model.begin(),
+                part.optional.len(),
+            )],
             is_exhaustive: true,
             calls: Vec::new(),
             reads: InProgressCallBitSet::default(),
@@ -85,7 +85,6 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(BeamSearch {
             model,
             part,
-            groups,
             checkpoints: vec![beam.clone()],
             beam,
             dead_end: 0,
@@ -260,8 +259,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         }
         let others = from.available.iter().filter(|slot| *slot != returning);
         layer.extend(others.filter_map(|slot| self.place_answered(from, slot)));
-        for group in 0..self.groups.len() {
-            if self.part.calls[self.groups[group][0]].sent > self.beam.event {
+        for group in 0..self.part.optional.len() {
+            if self.part.calls[self.part.optional[group][0]].sent > self.beam.event {
                 break;
             }
             layer.extend(self.place_optional(from, group));
@@ -298,7 +297,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         from: &PartialLinearization<M::State>,
         group: usize,
     ) -> Option<PartialLinearization<M::State>> {
-        let unused = self.groups[group].get(from.used_in_group(group)).copied();
+        let unused = self.part.optional[group]
+            .get(from.used_in_group(group))
+            .copied();
         let Some(call) = unused.filter(|call| self.part.calls[*call].sent <= self.beam.event)
         else {
             self.steps += 1;

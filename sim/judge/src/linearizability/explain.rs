@@ -26,19 +26,22 @@ pub(super) fn explain<M: Model>(
     let id = part.calls[blocked].id;
     let call = &history.calls[id];
     let mut search = HistoryPartitionSearch::new(model, part, budget).watching(blocked);
-    // A search that gives up has seen only some of the states, and listing those would mislead.
+    // A search that gives up has seen only some of the states, and listing those as all would mislead.
     let states = match search.run() {
-        HistoryPartitionSearchResult::OverBudget => &[],
+        HistoryPartitionSearchResult::OverBudget
+            if search.rejecting_states().len() < REJECTING_STATES_MAX =>
+        {
+            &[]
+        }
         _ => search.rejecting_states(),
     };
     let states_seen: Vec<String> = states.iter().map(|state| model.tell_state(state)).collect();
-    // Calls sent after the blocked call returned cannot matter.
-    let end = match call.end {
-        CallOutcome::Answered { event, .. } => event,
-        _ => usize::MAX,
-    };
+    // Calls sent after the blocked call returned matter only as the causes of responses to earlier calls.
+    let intervals = part.calls.iter().map(|it| history.calls[it.id].interval());
+    let earlier = intervals.filter(|it| !it.is_open() && !call.interval().precedes(*it));
+    let end = earlier.map(|it| it.returned).max();
     let ids = part.calls.iter().map(|entry| entry.id);
-    let ids: Vec<usize> = ids.filter(|id| history.calls[*id].sent < end).collect();
+    let ids = Vec::from_iter(ids.filter(|id| Some(history.calls[*id].sent) < end));
     let counterexample = minimiser(&ids, id);
     let of_part = part.name_suffix(model);
     let sentence = format!(

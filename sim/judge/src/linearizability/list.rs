@@ -50,14 +50,21 @@ impl UndoableLinkedList {
     }
 
     /// Removes `id` from the list. The removed element still remembers its neighbours, so that it can be restored
-    /// later.
+    /// later. Does nothing if the list was not created with `id`.
     pub(crate) fn remove(&mut self, id: usize) {
+        if !self.member[id] {
+            return;
+        }
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, after);
     }
 
-    /// Puts `id` back into the list at its old position. `id` must be the most recently removed element.
+    /// Puts `id` back into the list at its old position. `id` must be the most recently removed element,
+    /// unless the list was not created with it.
     pub(crate) fn restore(&mut self, id: usize) {
+        if !self.member[id] {
+            return;
+        }
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, id);
         if let Some(after) = to_option(after) {

@@ -3,7 +3,7 @@
 //! A call is removed from the set by treating its outcome as unknown: it may have taken effect at any time after it was
 //! sent, or never. This can only make a valid order easier to find. If there is still none, the remaining calls
 //! contradict each other. The contradicting calls usually return shortly before the violation is detected, so the
-//! latest calls are tried first.
+//! latest calls are tried first, together with the write whose value the blocked call saw.
 //!
 //! In a long history, thousands of removed calls have too many subsets to search, and can explain almost any response.
 //! [`minimise_fully`] then tries the other kinds of [`RemovedCalls`].
@@ -134,6 +134,16 @@ pub(super) fn find_impossible_response<M: Model>(
     None
 }
 
+/// Returns those of the calls `ids` that were sent before `blocked` returned.
+pub(super) fn sent_before_response<'i, M: Model>(
+    history: &History<M>,
+    ids: &'i [usize],
+    blocked: usize,
+) -> &'i [usize] {
+    let end = history.calls[blocked].interval().returned;
+    &ids[..ids.partition_point(|id| history.calls[*id].sent < end)]
+}
+
 /// Result of testing whether a subset of the calls can be linearized.
 #[derive(PartialEq, Eq)]
 enum CallSubsetLinearizability {
@@ -173,14 +183,14 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
             let (ids, is_minimal) = (vec![blocked], true);
             return Counterexample { ids, is_minimal };
         }
-        let mut answered: Vec<(usize, usize)> = Vec::new();
-        for id in self.ids {
+        let (sources, mut answered) = (self.sources(blocked), Vec::new());
+        for id in sent_before_response(self.history, self.ids, blocked) {
             if let CallOutcome::Answered { event, .. } = self.history.calls[*id].end {
-                answered.push((event, *id));
+                answered.push((sources.contains(id), event, *id));
             }
         }
         answered.sort_unstable();
-        let answered: Vec<usize> = answered.into_iter().map(|(_, id)| id).collect();
+        let answered: Vec<usize> = answered.into_iter().map(|(.., id)| id).collect();
         let last = self.failing_suffix(&answered);
         let is_exact = self.removed == RemovedCalls::Unknown;
         if !is_exact && last.len() > SUFFIX_MAX {
@@ -191,6 +201,22 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
         let (ids, is_minimal) = self.remove_chunks(few);
         let (ids, is_minimal) = (ids.into_iter().collect(), is_minimal && is_exact);
         Counterexample { ids, is_minimal }
+    }
+
+    /// Returns the blind writes on which the response to `blocked` may depend, if they are few.
+    fn sources(&self, blocked: usize) -> Vec<usize> {
+        let part = HistoryPartition::new(self.model, self.history, self.ids, |id| id == blocked);
+        let calls = part
+            .optional
+            .iter()
+            .flatten()
+            .map(|call| &part.calls[*call]);
+        let writes = Vec::from_iter(calls.filter(|it| it.is_write).map(|it| it.id));
+        if writes.len() <= SMALL_SET_MAX {
+            writes
+        } else {
+            Vec::new()
+        }
     }
 
     /// Looks for a smaller counterexample at the end of the list `answered`. It tries the last 2 calls, then the last

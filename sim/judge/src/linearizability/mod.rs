@@ -15,6 +15,7 @@ mod history;
 mod list;
 mod minimise;
 mod model;
+mod optional_calls;
 mod partition;
 #[doc(hidden)]
 mod repair;
@@ -46,7 +47,10 @@ pub use undecided::{NO_RESPONSES, OVER_BUDGET, undecided};
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
-use minimise::{Counterexample, Minimiser, find_impossible_response, minimise, minimise_fully};
+use minimise::{
+    Counterexample, Minimiser, find_impossible_response, minimise, minimise_fully,
+    sent_before_response,
+};
 use partition::{HistoryPartition, group_by_part};
 use schedule::{NonLinearizablePartition, search_in_rounds};
 
@@ -96,7 +100,8 @@ pub(crate) fn check_with_counterexample<M: Model>(
 ) -> Verdict {
     check_and_explain(model, history, BUDGET, &|ids, blocked| {
         let is_minimal = false;
-        let selected = select(ids, blocked).map(|ids| Counterexample { ids, is_minimal });
+        let selected = select(sent_before_response(history, ids, blocked), blocked)
+            .map(|ids| Counterexample { ids, is_minimal });
         let is_pair = selected.as_ref().is_some_and(|it| it.ids.len() <= 2);
         let generic = (!is_pair).then(|| minimise_fully(model, history, ids, blocked));
         let shortest = selected

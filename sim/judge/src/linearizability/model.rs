@@ -52,6 +52,22 @@ pub trait Model {
         false
     }
 
+    /// Returns whether the call is valid in every state, like an append or a blind write.
+    ///
+    /// If that is true of all calls but the reads, the search treats the states that no read can see as one (see
+    /// `can_reach`). If the method returns `true` for a call that some state rejects, verdicts can be wrong.
+    fn is_always_valid(&self, call: &Self::Call) -> bool {
+        self.is_write(call)
+    }
+
+    /// Returns for each of the calls to one object whether a response may depend on it.
+    ///
+    /// The search leaves out a call without a response if the result for it is `false`. Every valid order must stay
+    /// valid without these calls, or verdicts can be wrong. An example is a write of a value that no read returned.
+    fn may_be_observed(&self, calls: &[(&Self::Call, Option<&Self::Answer>)]) -> Vec<bool> {
+        vec![true; calls.len()]
+    }
+
     /// Returns whether a read can still return the given response, now or after further calls. Blind writes (see
     /// `is_write`) do not count as further calls, because they replace the whole state.
     ///

@@ -14,17 +14,10 @@ pub(super) struct HistoryPartition<'h, M: Model> {
     pub(super) calls: Vec<CallInHistoryPartition<'h, M>>,
     /// Invocation and response events of the calls with a known outcome, in real-time order.
     pub(super) events: Vec<CallStartOrEndEvent>,
-    /// The calls that have an unknown outcome and may change the state. They are optional, because the linearization
-    /// may leave them out. Each element is an index into `calls`. The list is in the order in which the calls were
-    /// sent.
-    pub(super) optional: Vec<usize>,
-    /// Position in `events` at which the first blind write with an unknown outcome was sent, or `usize::MAX` if there
-    /// is no such write. The write has no event of its own, so this is the index of the event that follows it. A blind
-    /// write is a write whose result does not depend on the previous state.
-    pub(super) first_optional_write: usize,
-    /// The calls that have an unknown outcome and whose effect depends on the previous state. An append is an example
-    /// of such a call. Each element is an index into `calls`.
-    pub(super) dependent: Vec<usize>,
+    /// The calls that have an unknown outcome and may explain a response, as indices into `calls`. Each group holds
+    /// identical requests, which are interchangeable, so the search uses them only in the order in which they were sent.
+    /// The groups are in the order of their first calls.
+    pub(super) optional: Vec<Vec<usize>>,
     /// Whether an optional call may take effect any number of times.
     pub(super) has_repeatable_calls: bool,
 }
@@ -46,13 +39,8 @@ pub(super) struct CallInHistoryPartition<'h, M: Model> {
     /// - If the outcome is unknown, the call has no events. This is then the index of the first event after the call
     ///   was sent.
     pub(super) sent: usize,
-    /// Position of this call in the bit set with which the search tracks the calls that it has linearized. The position
-    /// equals the call's index in the partition's `optional` list. The field is used only if the call's outcome is
-    /// unknown.
-    pub(super) bit: usize,
-    /// Index of the latest earlier call with the same request as this call, if both have an unknown outcome. Such calls
-    /// are interchangeable, so the search linearizes them only in the order in which they were sent.
-    pub(super) identical_earlier: Option<usize>,
+    /// Index of the call's group in the partition's `optional` list, if it is in one.
+    pub(super) group: usize,
     /// Position in `events` from which the required changes that are sent must all follow this optional call.
     pub(super) deadline: usize,
 }
@@ -104,8 +92,6 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
             calls: Vec::with_capacity(ids.len()),
             events: Vec::with_capacity(2 * ids.len()),
             optional: Vec::new(),
-            first_optional_write: usize::MAX,
-            dependent: Vec::new(),
             has_repeatable_calls: false,
         };
         // Invocations and responses, to be sorted by their event index in the history.
@@ -127,8 +113,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
                 is_read: model.is_read(&recorded.call, answer),
                 is_write: model.is_write(&recorded.call),
                 sent: recorded.sent,
-                bit: 0,
-                identical_earlier: None,
+                group: 0,
                 deadline: usize::MAX,
             });
         }
@@ -146,24 +131,10 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
                 other,
             });
         }
-        let mut distinct = 0;
-        for call in 0..part.calls.len() {
-            let sent = part.calls[call].sent;
-            part.calls[call].sent = events.partition_point(|(event, ..)| *event < sent);
-            if part.calls[call].answer.is_none() && !part.calls[call].is_read {
-                let earlier = part.find_identical_earlier(call, distinct);
-                distinct += usize::from(earlier.is_none());
-                part.calls[call].identical_earlier = earlier;
-                part.calls[call].bit = part.optional.len();
-                part.optional.push(call);
-                if part.calls[call].is_write {
-                    part.first_optional_write =
-                        part.first_optional_write.min(part.calls[call].sent);
-                } else {
-                    part.dependent.push(call);
-                }
-            }
+        for call in &mut part.calls {
+            call.sent = events.partition_point(|(event, ..)| *event < call.sent);
         }
+        part.group_optional_calls(model);
         part
     }
 
@@ -171,11 +142,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
     /// valid order, and the search need not track which of them it has used. With `has_deadlines`, a call whose response
     /// is ignored must still take effect before that response.
     pub(super) fn relax(&mut self, history: &History<M>, has_deadlines: bool) {
-        for group in self
-            .identical_optional_calls()
-            .iter()
-            .filter(|_| has_deadlines)
-        {
+        for group in self.optional.iter().filter(|_| has_deadlines) {
             let interval = |call: usize| history.calls[self.calls[call].id].interval();
             let last = group.iter().map(|call| interval(*call).returned).max();
             let time = |it: &CallStartOrEndEvent| {
@@ -187,9 +154,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
             };
             self.calls[group[0]].deadline = self.events.partition_point(|it| Some(time(it)) < last);
         }
-        for calls in [&mut self.optional, &mut self.dependent] {
-            calls.retain(|call| self.calls[*call].identical_earlier.is_none());
-        }
+        self.optional.iter_mut().for_each(|group| group.truncate(1));
         self.has_repeatable_calls = true;
     }
 
@@ -217,36 +182,30 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
         in_progress.max().unwrap_or(0)
     }
 
-    /// Groups the calls that have an unknown outcome and may change the state, so that each group holds identical
-    /// requests. Within a group, the calls are sorted by send time. The groups are sorted by the send time of their
-    /// first call.
-    pub(super) fn identical_optional_calls(&self) -> Vec<Vec<usize>> {
-        let mut groups: Vec<Vec<usize>> = Vec::new();
-        let mut group_of = vec![0; self.calls.len()];
-        for &call in &self.optional {
-            let earlier = self.calls[call].identical_earlier;
-            group_of[call] = earlier.map_or(groups.len(), |earlier| group_of[earlier]);
-            match groups.get_mut(group_of[call]) {
-                Some(group) => group.push(call),
-                None => groups.push(vec![call]),
+    fn group_optional_calls(&mut self, model: &M) {
+        let is_optional = |it: &CallInHistoryPartition<'_, M>| it.answer.is_none() && !it.is_read;
+        if !self.calls.iter().any(is_optional) {
+            return;
+        }
+        let calls = Vec::from_iter(self.calls.iter().map(|it| (it.call, it.answer)));
+        for (call, is_observed) in model.may_be_observed(&calls).into_iter().enumerate() {
+            if !is_observed || !is_optional(&self.calls[call]) {
+                continue;
+            }
+            // If there have been very many distinct requests, a long scan rarely finds an identical one.
+            let count = self.optional.len();
+            let limit = IDENTICAL_SCAN_MAX / if count > IDENTICAL_SCAN_MAX { 20 } else { 1 };
+            let is_identical = |group: &usize| calls[self.optional[*group][0]].0 == calls[call].0;
+            let group = (0..count).rev().take(limit).find(is_identical);
+            self.calls[call].group = group.unwrap_or(count);
+            match group {
+                Some(group) => self.optional[group].push(call),
+                None => self.optional.push(vec![call]),
             }
         }
-        groups
-    }
-
-    /// Looks for an earlier call that has the same request as `call` and whose outcome is unknown. Returns the index of
-    /// the most recent such call. If there have been very many `distinct` requests, a long scan rarely finds one.
-    fn find_identical_earlier(&self, call: usize, distinct: usize) -> Option<usize> {
-        let wanted = self.calls[call].call;
-        let limit = IDENTICAL_SCAN_MAX / if distinct > IDENTICAL_SCAN_MAX { 20 } else { 1 };
-        let earlier = self.optional.iter().rev().take(limit);
-        earlier
-            .copied()
-            .find(|other| self.calls[*other].call == wanted)
     }
 }
 
-/// Maximum number of earlier calls that are compared with a call to find one with an identical request. Only calls with
-/// an unknown outcome are compared. If an identical call is missed because of this limit, the search is slower, but the
-/// verdict stays correct.
+/// Maximum number of groups that are compared with an optional call to find an identical request. If one is missed
+/// because of this limit, the search is slower, but the verdict stays correct.
 const IDENTICAL_SCAN_MAX: usize = 1_000;

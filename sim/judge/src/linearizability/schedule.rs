@@ -6,8 +6,8 @@ use super::model::Model;
 use super::partition::HistoryPartition;
 use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
 
-/// Step limit for each partition in the first round of the search. A partition holds the calls to one independent
-/// object, such as one key.
+/// Step limit for a short partition in the first round of the search. A longer one gets [`EASY_STEPS_PER_CALL`], so
+/// that the number of rounds does not depend on its length.
 ///
 /// Most violations are found quickly. The limit is therefore small, so that one expensive partition cannot use up the
 /// whole budget before the other partitions are searched.
@@ -42,33 +42,35 @@ pub(super) fn search_in_rounds<'p, 'h, M: Model>(
 ) -> Result<Vec<&'p HistoryPartition<'h, M>>, NonLinearizablePartition<'p, 'h, M>> {
     let mut undecided = Vec::from_iter(parts.iter().map(|part| UndecidedPartition {
         part,
+        round: Budget {
+            steps: FIRST_ROUND_STEPS.max(EASY_STEPS_PER_CALL * part.calls.len() as u64),
+            ..budget
+        },
         depth_first_steps: Some(0),
         beam: BeamSearch::new(model, part),
     }));
     let mut steps_left = budget.steps;
-    let mut round = Budget {
-        steps: FIRST_ROUND_STEPS,
-        ..budget
-    };
     while !undecided.is_empty() && steps_left > 0 {
         let steps_before = steps_left;
         for mut search in std::mem::take(&mut undecided) {
-            match search.run(model, round, &mut steps_left) {
+            match search.run(model, &mut steps_left) {
                 HistoryPartitionSearchResult::Linearizable => {}
                 HistoryPartitionSearchResult::NotLinearizable { blocked } => {
                     return Err(NonLinearizablePartition {
                         part: search.part,
                         blocked,
-                        budget: round,
+                        budget: search.round,
                     });
                 }
-                HistoryPartitionSearchResult::OverBudget => undecided.push(search),
+                HistoryPartitionSearchResult::OverBudget => {
+                    search.round.steps = search.round.steps.saturating_mul(STEP_GROWTH_FACTOR);
+                    undecided.push(search);
+                }
             }
         }
         if steps_left == steps_before {
             break;
         }
-        round.steps = round.steps.saturating_mul(STEP_GROWTH_FACTOR);
     }
     Ok(undecided.into_iter().map(|search| search.part).collect())
 }
@@ -77,6 +79,8 @@ pub(super) fn search_in_rounds<'p, 'h, M: Model>(
 /// the calls to one independent object, such as one key.
 struct UndecidedPartition<'p, 'h, M: Model> {
     part: &'p HistoryPartition<'h, M>,
+    /// The budget for each of the two searches in the current round.
+    round: Budget,
     /// Highest step limit at which the depth-first search has given up. It is `None` if that search has reached the
     /// memory limit, in which case a higher step limit would not help.
     depth_first_steps: Option<u64>,
@@ -87,14 +91,9 @@ struct UndecidedPartition<'p, 'h, M: Model> {
 
 impl<M: Model> UndecidedPartition<'_, '_, M> {
     /// Runs one round of the search for a linearization of this partition. A round continues the beam search, and then
-    /// restarts the depth-first search. `round` is the budget for each of these two searches. The steps that they take
-    /// are subtracted from `steps_left`.
-    fn run(
-        &mut self,
-        model: &M,
-        round: Budget,
-        steps_left: &mut u64,
-    ) -> HistoryPartitionSearchResult {
+    /// restarts the depth-first search. The steps that they take are subtracted from `steps_left`.
+    fn run(&mut self, model: &M, steps_left: &mut u64) -> HistoryPartitionSearchResult {
+        let round = self.round;
         let steps = round.steps.min(*steps_left);
         // The depth-first search starts from the beginning, so it can get further only with more steps than before.
         let can_restart = self.depth_first_steps.is_some_and(|tried| steps > tried);

@@ -9,7 +9,10 @@
 //!   order affects no other call.
 //! - An optional call is tried only where it changes the state, and only after any identical earlier call has been
 //!   placed. It is unnecessary if the next call reaches the same state without it.
-//! - The search backtracks if a read is invalid in the current state and the model rules out every later state too.
+//! - The search backtracks if the next read to return is invalid in the current state, and the model rules out every
+//!   later state too.
+//! - A state is *hidden* if only reads depend on the state, and none of them can come before the next blind write. All
+//!   hidden states allow the same continuations, so they count as one. An optional call that leads to one is unnecessary.
 //! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
 //!
 //! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack.
@@ -17,10 +20,10 @@
 use super::budget::Budget;
 use super::list::UndoableLinkedList;
 use super::model::Model;
+use super::optional_calls::{OptionalCalls, PlacedSet};
 use super::partition::{CallInHistoryPartition, CallStartOrEndEvent, HistoryPartition};
 use crate::support::random::Rng;
 use std::collections::BTreeMap;
-use std::collections::btree_map;
 use std::hash::Hash as _;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -47,10 +50,6 @@ pub(super) enum HistoryPartitionSearchResult {
 /// visit if a stored one makes it redundant. Comparing with more visits than this is not worth the time.
 const SETS_MAX: usize = 16;
 
-/// Number of 64-bit words that use about as much memory as one stored state. The search stores bit sets with its
-/// visited states. It uses this ratio to count the bit sets against its memory budget, which is given in states.
-const WORDS_PER_STATE: usize = 8;
-
 /// Maximum number of states that the search records for the explanation of a violation. These are the distinct states
 /// in which the offending call's response was impossible.
 pub(super) const REJECTING_STATES_MAX: usize = 4;
@@ -62,6 +61,8 @@ struct BacktrackFrame<S> {
     /// Number of calls that were in the linearization when the search created this stack frame.
     length: usize,
     cursor: LinearizationCandidateCallCursor,
+    /// Index of the earliest response event whose call is not placed. Only calls that were sent before it may be tried.
+    first_response: usize,
     /// Whether the search reached this stack frame from the previous frame by appending exactly one call, and that call
     /// has an unknown outcome.
     follows_optional: bool,
@@ -74,10 +75,22 @@ enum LinearizationCandidateCallCursor {
     /// The search continues with the calls that have a known outcome. The value is the index of the next event to look
     /// at, in the partition's list of events.
     KnownOutcome(usize),
-    /// The search continues with the calls that have an unknown outcome. The first field is the position of the next
-    /// call to try in the list of these calls. The second field is the event index of the earliest response whose call
-    /// is not yet in the linearization. Only calls that were sent before that response may be tried.
-    UnknownOutcome(usize, usize),
+    /// The search continues with this group of optional calls that depend on the state. They come before the blind
+    /// writes, which can explain more of the later responses.
+    OptionalUpdate(Option<usize>),
+    /// The search continues with this group of optional blind writes.
+    OptionalWrite(Option<usize>),
+}
+
+/// The relation of a state to the reads that can come next.
+#[derive(Clone, Copy, PartialEq)]
+enum Visibility {
+    /// A response may depend on the state.
+    Visible,
+    /// The state must be overwritten before any response depends on it.
+    Hidden,
+    /// A read can no longer get its response.
+    DeadEnd,
 }
 
 /// Depth-first search for a linearization of one partition of a history. A partition holds the calls to one independent
@@ -88,6 +101,12 @@ pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     /// The events that the search still has to process. These are the invocations and responses of the calls that are
     /// not yet in the linearization. Only calls with a known outcome have such events.
     waiting: UndoableLinkedList,
+    /// The events in `waiting` that belong to reads.
+    waiting_reads: UndoableLinkedList,
+    /// The events in `waiting` that belong to blind writes.
+    waiting_writes: UndoableLinkedList,
+    /// Whether all calls but the reads are valid in every state.
+    can_hide_states: bool,
     /// The linearization that the search has built so far. Each element is an index into the partition's list of calls.
     order: Vec<usize>,
     /// For each prefix of `order`, the latest position at which one of its required changes was sent. Reads do not count,
@@ -99,11 +118,9 @@ pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     /// calls with a known outcome are included in that hash.
     call_hashes: Vec<u128>,
     placed_hash: u128,
-    /// Bit set that records which calls with an unknown outcome have been added to the linearization so far.
-    placed_optional: Vec<u64>,
-    visited: BTreeMap<u128, Vec<Box<[u64]>>>,
-    /// Approximate memory use of the `visited` table, counted in stored states. A state that is stored with a long bit
-    /// set counts as several states.
+    optional: OptionalCalls,
+    visited: BTreeMap<u128, Vec<PlacedSet>>,
+    /// Number of visits that were not skipped.
     visited_size: usize,
     steps: u64,
     budget: Budget,
@@ -119,21 +136,26 @@ pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
 impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     /// Creates a search for a linearization of the calls in `part`. The search does not start until `run` is called.
     pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>, budget: Budget) -> Self {
-        let moments: Vec<usize> = (0..part.events.len()).collect();
+        let events_of = |is_selected: fn(&CallInHistoryPartition<'h, M>) -> bool| {
+            let events = 0..part.events.len();
+            let events = events.filter(|at| is_selected(&part.calls[part.events[*at].call]));
+            UndoableLinkedList::of(&Vec::from_iter(events), part.events.len())
+        };
+        let mut changes = part.calls.iter().filter(|it| !it.is_read);
         let mut rng = Rng(part.calls.len() as u64);
         let hash = |_| (u128::from(rng.next_u64()) << 64) | u128::from(rng.next_u64());
         HistoryPartitionSearch {
             model,
             part,
-            waiting: UndoableLinkedList::of(&moments, moments.len()),
+            waiting: events_of(|_| true),
+            waiting_reads: events_of(|it| it.is_read),
+            waiting_writes: events_of(|it| it.is_write),
+            can_hide_states: changes.all(|it| model.is_always_valid(it.call)),
             order: Vec::with_capacity(part.calls.len()),
             latest_changes: Vec::with_capacity(part.calls.len()),
             call_hashes: (0..part.calls.len()).map(hash).collect(),
             placed_hash: 0,
-            placed_optional: match part.has_repeatable_calls {
-                true => Vec::new(),
-                false => vec![0; part.optional.len().div_ceil(64)],
-            },
+            optional: OptionalCalls::new(part),
             visited: BTreeMap::new(),
             visited_size: 0,
             steps: 0,
@@ -145,7 +167,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     }
 
     /// Selects a call for which the search collects details. The search then records each state in which the response
-    /// of `call` is impossible.
+    /// of `call` is impossible, and gives up when it has [`REJECTING_STATES_MAX`] of them.
     pub(super) fn watching(mut self, call: usize) -> Self {
         self.watched = Some(call);
         self
@@ -166,21 +188,30 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     pub(super) fn run(&mut self) -> HistoryPartitionSearchResult {
         let mut frames: Vec<BacktrackFrame<M::State>> = Vec::new();
         let (mut state, mut is_idle) = (self.model.begin(), false);
-        let mut is_viable = self.place_valid_reads(&state);
+        let mut first_response = self.place_valid_reads(&state);
         loop {
             let Some(first) = self.waiting.first() else {
                 return HistoryPartitionSearchResult::Linearizable;
             };
-            if is_viable && self.visit(&state) {
+            let is_new = match self.visibility(&state, first_response) {
+                Visibility::Visible => self.visit(Some(&state)),
+                Visibility::Hidden => !is_idle && self.visit(None),
+                Visibility::DeadEnd => false,
+            };
+            if is_new {
                 frames.push(BacktrackFrame {
                     state,
                     length: self.order.len(),
                     cursor: LinearizationCandidateCallCursor::KnownOutcome(first),
+                    first_response,
                     follows_optional: is_idle,
                 });
             }
             loop {
-                if self.steps > self.budget.steps || self.visited_size > self.budget.states {
+                if self.steps > self.budget.steps
+                    || self.visited_size > self.budget.states
+                    || self.rejecting_states.len() == REJECTING_STATES_MAX
+                {
                     return HistoryPartitionSearchResult::OverBudget;
                 }
                 let Some((frame, path)) = frames.split_last_mut() else {
@@ -194,7 +225,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                     continue;
                 };
                 self.place(call);
-                is_viable = self.place_valid_reads(&after);
+                first_response = self.place_valid_reads(&after);
                 let placed_only_call = self.order.len() == frame.length + 1;
                 (state, is_idle) = (
                     after,
@@ -215,40 +246,34 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
         frame: &mut BacktrackFrame<M::State>,
         before: Option<&BacktrackFrame<M::State>>,
     ) -> Option<(usize, M::State)> {
+        use LinearizationCandidateCallCursor::{KnownOutcome, OptionalUpdate, OptionalWrite};
         loop {
             let call = match frame.cursor {
-                LinearizationCandidateCallCursor::KnownOutcome(at) => {
+                KnownOutcome(at) => {
                     let event = self.part.events[at];
                     let after = self.waiting.after(at).filter(|_| !event.is_end);
-                    frame.cursor = after.map_or(
-                        LinearizationCandidateCallCursor::UnknownOutcome(0, at),
-                        LinearizationCandidateCallCursor::KnownOutcome,
-                    );
-                    let is_write = self.part.calls[event.call].is_write;
-                    if event.is_end || (is_write && before.is_some()) {
-                        continue;
-                    }
-                    event.call
-                }
-                LinearizationCandidateCallCursor::UnknownOutcome(index, deadline) => {
-                    // A write directly after an optional call that no read has observed makes that call unnecessary.
-                    let optional = match before {
-                        Some(_) => &self.part.dependent,
-                        None => &self.part.optional,
-                    };
-                    let call = *optional.get(index)?;
-                    if self.part.calls[call].sent > deadline {
-                        return None;
-                    }
                     frame.cursor =
-                        LinearizationCandidateCallCursor::UnknownOutcome(index + 1, deadline);
-                    if !self.is_eligible(call) {
-                        self.steps += 1;
-                        continue;
-                    }
-                    call
+                        after.map_or(OptionalUpdate(self.optional.updates.first()), KnownOutcome);
+                    let is_write = self.part.calls[event.call].is_write;
+                    let is_skipped = event.is_end || (is_write && before.is_some());
+                    (!is_skipped).then_some(event.call)
                 }
+                OptionalUpdate(Some(group)) if self.is_sent(group, frame.first_response) => {
+                    frame.cursor = OptionalUpdate(self.optional.updates.after(group));
+                    self.next_in_group(group, frame.first_response)
+                }
+                // A write directly after an optional call that no read has observed makes that call unnecessary.
+                OptionalUpdate(_) if before.is_none() => {
+                    frame.cursor = OptionalWrite(self.optional.writes.first());
+                    None
+                }
+                OptionalWrite(Some(group)) if self.is_sent(group, frame.first_response) => {
+                    frame.cursor = OptionalWrite(self.optional.writes.after(group));
+                    self.next_in_group(group, frame.first_response)
+                }
+                OptionalUpdate(_) | OptionalWrite(_) => return None,
             };
+            let Some(call) = call else { continue };
             let Some(after) = self.step(&frame.state, call) else {
                 continue;
             };
@@ -262,19 +287,18 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns whether the search may append `call`, which has an unknown outcome, to the linearization.
-    ///
-    /// The call must not be in the linearization yet. If an identical call was sent earlier, that earlier call must
-    /// already be in the linearization.
-    fn is_eligible(&self, call: usize) -> bool {
-        if self.part.has_repeatable_calls {
-            return self.latest_change() < Some(self.part.calls[call].deadline);
-        }
-        let is_used = |call: usize| {
-            let bit = self.part.calls[call].bit;
-            self.placed_optional[bit / 64] & (1 << (bit % 64)) != 0
-        };
-        !is_used(call) && self.part.calls[call].identical_earlier.is_none_or(is_used)
+    /// Returns whether the first call of `group` was sent before the event `end`.
+    fn is_sent(&self, group: usize, end: usize) -> bool {
+        self.part.calls[self.part.optional[group][0]].sent <= end
+    }
+
+    /// Returns the first unplaced call of `group`, if it can take effect now, before the event `end`.
+    fn next_in_group(&mut self, group: usize, end: usize) -> Option<usize> {
+        let call = self.part.optional[group][self.optional.used[group]];
+        let entry = &self.part.calls[call];
+        let is_eligible = entry.sent <= end && self.latest_change() < Some(entry.deadline);
+        self.steps += u64::from(!is_eligible);
+        is_eligible.then_some(call)
     }
 
     fn latest_change(&self) -> Option<usize> {
@@ -301,8 +325,8 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     /// Appends to the linearization every read that can take effect now, in `state`. A read qualifies if real-time
     /// order allows it to come next and its known response is valid in `state`.
     ///
-    /// Returns `false` if one of the remaining reads can never become valid, so that the search must backtrack.
-    fn place_valid_reads(&mut self, state: &M::State) -> bool {
+    /// Returns the index of the earliest response event whose call is still not placed.
+    fn place_valid_reads(&mut self, state: &M::State) -> usize {
         let mut next = self.waiting.first();
         while let Some(at) = next {
             let CallStartOrEndEvent {
@@ -312,42 +336,48 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
             } = self.part.events[at];
             if is_end {
                 self.furthest = self.furthest.max(at);
-                break;
+                return at;
             }
             next = self.waiting.after(at);
-            if !self.part.calls[call].is_read {
-                continue;
-            }
-            if self.step(state, call).is_none() {
-                if !self.can_reach(state, call) && !self.has_write_before(other) {
-                    self.furthest = self.furthest.max(other);
-                    return false;
-                }
-            } else {
+            if self.part.calls[call].is_read && self.step(state, call).is_some() {
                 if next == Some(other) {
                     next = self.waiting.after(other);
                 }
                 self.place(call);
             }
         }
-        true
+        self.part.events.len()
     }
 
+    /// Compares `state` with the reads that can be placed next, which were sent before the next read returns.
+    fn visibility(&mut self, state: &M::State, first_response: usize) -> Visibility {
+        let (reads, events) = (&self.waiting_reads, &self.part.events);
+        let mut next = std::iter::successors(reads.first(), |at| reads.after(*at));
+        let Some(end) = next.clone().find(|at| events[*at].is_end) else {
+            return Visibility::Visible;
+        };
+        // If other calls can be invalid, one of them may block the search before it gets to this read.
+        let is_due = self.can_hide_states || events[end].other < first_response;
+        if !is_due || self.can_reach(state, events[end].call) {
+            return Visibility::Visible;
+        }
+        let has_write = self.waiting_writes.first().is_some_and(|at| at < end)
+            || (self.optional.writes.first()).is_some_and(|group| self.is_sent(group, end));
+        if !has_write {
+            self.furthest = self.furthest.max(end);
+            return Visibility::DeadEnd;
+        }
+        let visible = next.find(|at| *at == end || self.can_reach(state, events[*at].call));
+        match self.can_hide_states && visible == Some(end) {
+            true => Visibility::Hidden,
+            false => Visibility::Visible,
+        }
+    }
+
+    /// The watched read counts as reachable, so that the search gets to the states that reject it.
     fn can_reach(&self, state: &M::State, read: usize) -> bool {
         let CallInHistoryPartition { call, answer, .. } = &self.part.calls[read];
-        answer.is_none_or(|answer| self.model.can_reach(state, call, answer))
-    }
-
-    /// Returns whether any write could still be appended to the linearization. Only writes that were sent before the
-    /// event with the index `end` are considered.
-    ///
-    /// A write with a known outcome qualifies if it is not yet in the linearization. A write with an unknown outcome
-    /// always qualifies.
-    fn has_write_before(&self, end: usize) -> bool {
-        let moments = std::iter::successors(self.waiting.first(), |at| self.waiting.after(*at));
-        let mut before = moments.take_while(|at| *at < end);
-        let is_write = |at: usize| self.part.calls[self.part.events[at].call].is_write;
-        self.part.first_optional_write <= end || before.any(is_write)
+        self.watched == Some(read) || answer.is_none_or(|it| self.model.can_reach(state, call, it))
     }
 
     /// Appends a call to the linearization.
@@ -357,11 +387,18 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
         let change = (entry.answer.is_some() && !entry.is_read).then_some(entry.sent);
         self.latest_changes.push(self.latest_change().max(change));
         if entry.answer.is_some() {
-            self.waiting.remove(entry.sent);
-            self.waiting.remove(self.part.events[entry.sent].other);
+            for list in [
+                &mut self.waiting,
+                &mut self.waiting_reads,
+                &mut self.waiting_writes,
+            ] {
+                list.remove(entry.sent);
+                list.remove(self.part.events[entry.sent].other);
+            }
             self.placed_hash ^= self.call_hashes[call];
         } else if !self.part.has_repeatable_calls {
-            self.placed_optional[entry.bit / 64] |= 1 << (entry.bit % 64);
+            self.optional
+                .place(entry.group, &self.part.optional[entry.group]);
         }
     }
 
@@ -371,40 +408,45 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
         for call in self.order.drain(length..).rev() {
             let entry = &self.part.calls[call];
             if entry.answer.is_some() {
-                self.waiting.restore(self.part.events[entry.sent].other);
-                self.waiting.restore(entry.sent);
+                for list in [
+                    &mut self.waiting,
+                    &mut self.waiting_reads,
+                    &mut self.waiting_writes,
+                ] {
+                    list.restore(self.part.events[entry.sent].other);
+                    list.restore(entry.sent);
+                }
                 self.placed_hash ^= self.call_hashes[call];
             } else if !self.part.has_repeatable_calls {
-                self.placed_optional[entry.bit / 64] &= !(1 << (entry.bit % 64));
+                self.optional
+                    .undo(entry.group, &self.part.optional[entry.group]);
             }
         }
     }
 
-    /// Records that the search has reached `state`. Returns `false` if an earlier visit makes this one redundant, so
-    /// that the search can skip it.
+    /// Records that the search has reached `state`, which is `None` if it is hidden. Returns `false` if an earlier visit
+    /// makes this one redundant, so that the search can skip it.
     ///
     /// An earlier visit to the same state makes this one redundant if two conditions hold. Among the calls with a known
     /// outcome, both visits have linearized the same calls. Among the calls with an unknown outcome, the earlier visit
     /// linearized only calls that this visit has linearized too.
-    fn visit(&mut self, state: &M::State) -> bool {
+    fn visit(&mut self, state: Option<&M::State>) -> bool {
         let mut hasher = Xxh3::new();
         state.hash(&mut hasher);
-        let sets = match self.visited.entry(self.placed_hash ^ hasher.digest128()) {
-            btree_map::Entry::Vacant(slot) => slot.insert(Vec::new()),
-            btree_map::Entry::Occupied(_) if self.placed_optional.is_empty() => return false,
-            btree_map::Entry::Occupied(slot) => slot.into_mut(),
-        };
-        let is_subset = |part: &[u64]| {
-            let mut words = part.iter().zip(&self.placed_optional);
-            words.all(|(part, whole)| part & !whole == 0)
-        };
-        if sets.iter().any(|seen| is_subset(seen)) {
+        let key = self.placed_hash ^ hasher.digest128();
+        let sets = self.visited.entry(key).or_default();
+        if sets
+            .iter()
+            .any(|seen| self.optional.includes(*seen, &mut self.steps))
+        {
             return false;
         }
-        if !self.placed_optional.is_empty() && sets.len() < SETS_MAX {
-            sets.push(self.placed_optional.clone().into_boxed_slice());
+        if sets.len() < SETS_MAX {
+            // Most states are visited once.
+            sets.reserve_exact(1);
+            sets.push(self.optional.save());
         }
-        self.visited_size += 1 + self.placed_optional.len() / WORDS_PER_STATE;
+        self.visited_size += 1;
         true
     }
 }

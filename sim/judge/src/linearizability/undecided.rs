@@ -46,7 +46,7 @@ pub(super) fn over_budget<M: Model>(
         part.calls.len(),
         part.name_suffix(model)
     );
-    let (unknown, concurrent) = (part.optional.len(), part.concurrency());
+    let (unknown, concurrent) = (part.optional.concat().len(), part.concurrency());
     let mut explanation = vec![
         format!("{unknown} of these calls have an unknown outcome and may have changed the state"),
         format!("up to {concurrent} of the calls with a response were in progress at once"),

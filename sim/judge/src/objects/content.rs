@@ -5,6 +5,7 @@
 //! hashes of its pieces.
 
 use crate::text::Text;
+use std::borrow::Cow;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -57,15 +58,7 @@ impl AppendableString {
 
     /// Returns whether this string is a prefix of `other`.
     pub fn begins(&self, other: &AppendableString) -> bool {
-        let pieces: Vec<&str> = other.pieces().map(Text::as_str).collect();
-        let joined;
-        let other = match pieces.as_slice() {
-            [one] => one,
-            many => {
-                joined = many.iter().rev().copied().collect::<String>();
-                joined.as_str()
-            }
-        };
+        let other = other.text();
         let Some(mut rest) = other.get(..self.bytes) else {
             return false;
         };
@@ -74,6 +67,16 @@ impl AppendableString {
             rest = before.unwrap_or(rest);
             before.is_some()
         })
+    }
+
+    pub(super) fn text(&self) -> Cow<'_, str> {
+        match self.last.as_deref() {
+            Some(piece) if piece.before.is_none() => piece.text.as_str().into(),
+            _ => {
+                let pieces = Vec::from_iter(self.pieces().map(Text::as_str));
+                pieces.into_iter().rev().collect()
+            }
+        }
     }
 
     /// Iterates over the appended pieces of the string, from last to first.

@@ -1,6 +1,7 @@
 //! Model of a key-value store with string values: get, put and append.
 
 use super::content::AppendableString;
+use super::pieces::Pieces;
 use crate::linearizability::Model;
 use crate::text::Text;
 
@@ -70,6 +71,31 @@ impl Model for KeyValue {
 
     fn is_write(&self, call: &KeyValueCall) -> bool {
         matches!(call.act, KeyValueOperation::Put(_))
+    }
+
+    fn is_always_valid(&self, call: &KeyValueCall) -> bool {
+        call.act != KeyValueOperation::Get
+    }
+
+    fn may_be_observed(&self, calls: &[(&KeyValueCall, Option<&KeyValueResponse>)]) -> Vec<bool> {
+        let (mut puts, mut appends) = (Pieces::default(), Pieces::default());
+        for (call, _) in calls {
+            match &call.act {
+                KeyValueOperation::Get => {}
+                KeyValueOperation::Put(value) => puts.insert(value.text()),
+                KeyValueOperation::Append(more) => appends.insert(more.text()),
+            }
+        }
+        for (_, answer) in calls {
+            if let Some(KeyValueResponse::Value(value)) = answer {
+                Pieces::mark_observed(&value.text(), &mut puts, &mut appends);
+            }
+        }
+        Vec::from_iter(calls.iter().map(|(call, _)| match &call.act {
+            KeyValueOperation::Get => false,
+            KeyValueOperation::Put(value) => puts.is_observed(&value.text()),
+            KeyValueOperation::Append(more) => appends.is_observed(&more.text()),
+        }))
     }
 
     fn can_reach(

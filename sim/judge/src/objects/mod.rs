@@ -7,6 +7,7 @@ mod key_value;
 mod multi_register;
 #[doc(hidden)]
 mod mutex;
+mod pieces;
 mod register;
 mod versioned;
 

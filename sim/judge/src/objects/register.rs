@@ -2,6 +2,7 @@
 
 use crate::linearizability::Model;
 use crate::text::Text;
+use std::collections::BTreeSet;
 
 /// Linearizability model of a set of independent registers. Each register holds one value.
 #[derive(Clone, Debug)]
@@ -101,6 +102,23 @@ impl Model for Register {
 
     fn is_write(&self, call: &RegisterCall) -> bool {
         matches!(call.act, RegisterOperation::Write(_))
+    }
+
+    fn may_be_observed(&self, calls: &[(&RegisterCall, Option<&RegisterResponse>)]) -> Vec<bool> {
+        let mut needed = BTreeSet::new();
+        for (call, answer) in calls {
+            match (&call.act, answer) {
+                // Almost any value explains a failed comparison.
+                (_, Some(RegisterResponse::Other)) => return vec![true; calls.len()],
+                (RegisterOperation::Cas { from: value, .. }, _)
+                | (_, Some(RegisterResponse::Value(value))) => _ = needed.insert(value),
+                _ => {}
+            }
+        }
+        Vec::from_iter(calls.iter().map(|(call, _)| match &call.act {
+            RegisterOperation::Read => false,
+            RegisterOperation::Write(to) | RegisterOperation::Cas { to, .. } => needed.contains(to),
+        }))
     }
 
     fn part<'c>(&self, call: &'c RegisterCall) -> &'c str {

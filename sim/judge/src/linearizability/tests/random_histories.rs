@@ -1,7 +1,7 @@
 //! Compares the search with brute force on thousands of small random histories, both valid and invalid.
 
 use super::super::beam::BeamSearch;
-use super::super::history::{History, PendingCallHandle};
+use super::super::history::{CallOutcome, History, PendingCallHandle};
 use super::super::partition::{HistoryPartition, group_by_part};
 use super::super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
 use super::super::{BUDGET, Budget, check, model::Model};
@@ -50,7 +50,8 @@ impl RandomCallGenerator for Register {
 
 impl RandomCallGenerator for KeyValue {
     fn call(rng: &mut Rng) -> KeyValueCall {
-        let letter = |rng: &mut Rng| AppendableString::from(rng.pick(&["x", "y"]));
+        let letter =
+            |rng: &mut Rng| AppendableString::from(rng.pick(&["x", "y", "x", "y", "xy", ""]));
         let act = match rng.below(5) {
             0 | 1 => KeyValueOperation::Get,
             2 => KeyValueOperation::Put(letter(rng)),
@@ -68,6 +69,60 @@ impl RandomCallGenerator for KeyValue {
             }
             _ => KeyValueResponse::Done,
         }
+    }
+}
+
+/// A [`KeyValue`] that rejects an append to a value that starts with `y`, so that not only reads depend on the state.
+struct ConditionalAppend;
+
+impl Model for ConditionalAppend {
+    type Call = KeyValueCall;
+    type Answer = KeyValueResponse;
+    type State = AppendableString;
+
+    fn begin(&self) -> Self::State {
+        KeyValue.begin()
+    }
+
+    fn step(
+        &self,
+        state: &Self::State,
+        call: &Self::Call,
+        answer: Option<&Self::Answer>,
+    ) -> Option<Self::State> {
+        let is_append = matches!(call.act, KeyValueOperation::Append(_));
+        let is_rejected = is_append && AppendableString::from("y").begins(state);
+        KeyValue.step(state, call, answer).filter(|_| !is_rejected)
+    }
+
+    fn is_read(&self, call: &Self::Call, answer: Option<&Self::Answer>) -> bool {
+        KeyValue.is_read(call, answer)
+    }
+
+    fn is_write(&self, call: &Self::Call) -> bool {
+        KeyValue.is_write(call)
+    }
+
+    fn can_reach(&self, state: &Self::State, read: &Self::Call, answer: &Self::Answer) -> bool {
+        KeyValue.can_reach(state, read, answer)
+    }
+
+    fn tell(&self, call: &Self::Call, answer: Option<&Self::Answer>) -> String {
+        KeyValue.tell(call, answer)
+    }
+
+    fn tell_state(&self, state: &Self::State) -> String {
+        KeyValue.tell_state(state)
+    }
+}
+
+impl RandomCallGenerator for ConditionalAppend {
+    fn call(rng: &mut Rng) -> KeyValueCall {
+        KeyValue::call(rng)
+    }
+
+    fn answer(call: &KeyValueCall, rng: &mut Rng) -> KeyValueResponse {
+        KeyValue::answer(call, rng)
     }
 }
 
@@ -97,7 +152,7 @@ impl RandomCallGenerator for Mutex {
 
 /// Generates a history of up to seven calls from three clients.
 fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
-    let mut history = History::new();
+    let (mut history, timeouts) = (History::new(), rng.between(0, 50));
     let mut waiting: [Option<(PendingCallHandle, M::Answer)>; 3] = [None, None, None];
     for _ in 0..14 {
         let client = usize::try_from(rng.below(3)).unwrap();
@@ -110,7 +165,7 @@ fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
             }
             Some((pending, _)) if rng.chance(10) => history.withdraw(pending),
             // The response is lost, and the client continues.
-            Some(_) if rng.chance(15) => {}
+            Some(_) if rng.chance(timeouts) => {}
             Some((pending, answer)) => history.answer(pending, answer),
             None => {}
         }
@@ -175,6 +230,111 @@ fn search_agrees_with_brute_force_on_register_histories() {
 #[test]
 fn search_agrees_with_brute_force_on_key_value_histories() {
     compare_with_brute_force(KeyValue, check);
+}
+
+#[test]
+fn search_agrees_with_brute_force_if_an_append_can_be_rejected() {
+    compare_with_brute_force(ConditionalAppend, check);
+}
+
+/// Generates a valid history of five clients, in which each call takes effect at a random time while it is in progress.
+fn valid_history<M>(model: &M, rng: &mut Rng) -> History<M>
+where
+    M: Model<Call = KeyValueCall, Answer = KeyValueResponse, State = AppendableString>,
+{
+    let (mut history, mut state) = (History::new(), model.begin());
+    let mut clients = [const { None }; 5];
+    for _ in 0..50 {
+        let client = &mut clients[usize::try_from(rng.below(5)).unwrap()];
+        match client.take() {
+            None => {
+                let call = KeyValue::call(rng);
+                *client = Some((history.invoke("client", call.clone()), call, None));
+            }
+            Some((pending, call, None)) => {
+                let Some(after) = model.step(&state, &call, None) else {
+                    history.withdraw(pending);
+                    continue;
+                };
+                state = after;
+                let answer = match call.act {
+                    KeyValueOperation::Get => KeyValueResponse::Value(state.clone()),
+                    _ => KeyValueResponse::Done,
+                };
+                *client = Some((pending, call, Some(answer)));
+            }
+            Some(_) if rng.chance(10) => {}
+            Some((pending, _, Some(answer))) => history.answer(pending, answer),
+        }
+    }
+    history
+}
+
+fn search<M: Model>(model: &M, history: &History<M>) -> HistoryPartitionSearchResult {
+    let ids = group_by_part(model, history).concat();
+    let part = HistoryPartition::new(model, history, &ids, |_| true);
+    HistoryPartitionSearch::new(model, &part, BUDGET).run()
+}
+
+/// Hidden states differ only after more concurrent calls than brute force can order.
+#[test]
+fn pruning_keeps_an_order_of_concurrent_appends() {
+    for seed in 0..thorough(4_000, 400_000) {
+        let rng = &mut Rng(seed);
+        let results = [
+            search(&KeyValue, &valid_history(&KeyValue, rng)),
+            search(&ConditionalAppend, &valid_history(&ConditionalAppend, rng)),
+        ];
+        assert_eq!(
+            results,
+            [HistoryPartitionSearchResult::Linearizable; 2],
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn impossible_append_is_reported_before_a_later_impossible_read() {
+    let mut history = History::new();
+    for (act, answer) in [
+        (KeyValueOperation::Put("y".into()), KeyValueResponse::Done),
+        (
+            KeyValueOperation::Append("x".into()),
+            KeyValueResponse::Done,
+        ),
+        (KeyValueOperation::Get, KeyValueResponse::Value("x".into())),
+    ] {
+        let key = Text::default();
+        let pending = history.invoke("client", KeyValueCall { key, act });
+        history.answer(pending, answer);
+    }
+    let expected = HistoryPartitionSearchResult::NotLinearizable { blocked: 1 };
+    assert_eq!(search(&ConditionalAppend, &history), expected);
+}
+
+fn assert_counterexamples_are_minimal<M: RandomCallGenerator>(model: M) {
+    for seed in 0..thorough(2_000, 100_000) {
+        let listed = check(&model, &history::<M>(&mut Rng(seed))).calls;
+        for ignored in listed.iter().map(Some).chain(listed.first().map(|_| None)) {
+            let mut history = history::<M>(&mut Rng(seed));
+            for call in history.calls.iter_mut().filter(|it| !it.is_withdrawn()) {
+                if !listed.contains(&call.sent_position) || ignored == Some(&call.sent_position) {
+                    call.end = CallOutcome::Unknown;
+                }
+            }
+            assert_eq!(
+                has_order(&model, &history),
+                ignored.is_some(),
+                "seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn brute_force_confirms_that_counterexamples_are_minimal() {
+    assert_counterexamples_are_minimal(Register::default());
+    assert_counterexamples_are_minimal(KeyValue);
 }
 
 #[test]
