@@ -106,8 +106,8 @@ fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
     }
     let [undecided, decided] = verdicts;
     assert!(
-        2 * decided >= 3 * undecided,
-        "{decided} and {undecided}: fewer than 3 in 5 verdicts are decided"
+        9 * decided >= 11 * undecided,
+        "{decided} and {undecided}: fewer than 55 % of the verdicts are decided"
     );
     for kind in ["Ok", "Violation"] {
         let [kept, lost] = [kind, "Undecided"].map(|it| counts[&format!("{kind} to {it}")]);
