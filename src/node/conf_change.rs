@@ -96,18 +96,7 @@ pub(super) struct PendingRemovals {
     pub(super) members: Option<Vec<u64>>,
 }
 
-/// The space that the leader's unapplied entries of `term` may take.
-#[derive(Default)]
-pub(super) struct PendingGrowth {
-    pub(super) term: u64,
-    /// The index of each entry, and an upper bound on its size.
-    pub(super) entries: std::collections::VecDeque<(u64, u64)>,
-    pub(super) bytes: u64,
-    /// Size of the largest of these entries, whose value a later one may copy.
-    pub(super) largest: usize,
-}
-
-/// What the leader checks before it appends a command.
+/// The check that the leader makes before it appends a command.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum LeaderCheck {
     None,

@@ -14,10 +14,15 @@ use super::outcome::{
 use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, StateMeta, TokenRecord, UserRecord,
 };
+use super::{RoleSet, Version};
 
 const SUCCESS_TAG: u8 = 0;
 const TXN_TAG: u8 = 2;
 const NESTED_TXN_TAG: u8 = 3;
+
+/// Most roles of a user whose names go into the digest one by one. Beyond that it takes their checksum, so that a change
+/// of the user takes constant time.
+const LISTED_ROLES_MAX: usize = 64;
 
 /// Computes the digest after one more log entry. The digest is a running hash over all applied log entries. `applied`
 /// is the outcome of the new entry. `meta` must be the metadata after that entry, except that `meta.digest` must still
@@ -31,7 +36,7 @@ pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry, txn: Option<Txn
     }
     fingerprint.length(applied.writes.len());
     for write in &applied.writes {
-        fingerprint.write(write);
+        fingerprint.write(write, meta);
     }
     fingerprint.finish()
 }
@@ -159,7 +164,7 @@ impl StateHasher {
         self.bytes(&password.0);
         self.flag(*no_password);
         self.length(roles.len());
-        for role in roles {
+        for role in roles.iter() {
             self.text(role.as_str());
         }
         self.number(*created_revision);
@@ -237,7 +242,7 @@ impl StateHasher {
         }
     }
 
-    fn write(&mut self, write: &StoreWrite) {
+    fn write(&mut self, write: &StoreWrite, meta: &StateMeta) {
         match write {
             StoreWrite::Kv(at, record) => {
                 self.tag(0);
@@ -247,6 +252,18 @@ impl StateHasher {
                 self.tag(4);
                 self.signed(at.main);
                 self.signed(at.sub);
+            }
+            StoreWrite::User(name, Some(user))
+                if user.roles.len() > LISTED_ROLES_MAX
+                    && meta.cluster_version() >= Version::V0_6 =>
+            {
+                self.tag(8);
+                self.text(name.as_str());
+                self.user(&UserRecord {
+                    roles: RoleSet::default(),
+                    ..user.clone()
+                });
+                self.number(user.roles.checksum());
             }
             StoreWrite::User(name, user) => {
                 self.tag(1);

@@ -38,6 +38,7 @@ mod record;
 mod recovery;
 mod response_size;
 mod revision_skip;
+mod role_set;
 pub mod v2;
 mod values;
 mod version;
@@ -60,6 +61,7 @@ pub(crate) use quota::Growth;
 pub use record::*;
 pub(crate) use response_size::{MeteredValues, RESPONSE_BYTES_MAX, ReturnedReads};
 pub(crate) use revision_skip::{SKIP_MIN, is_skip_end, revision_floor};
+pub use role_set::RoleSet;
 pub use values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 pub use version::{ParseVersionError, Version};
 

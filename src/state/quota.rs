@@ -115,7 +115,7 @@ impl Op {
         !matches!(self, Op::V2(_)) && self.growth().is_some()
     }
 
-    /// Returns an upper bound on the size of the keys, values and leases that the request adds.
+    /// Returns the size of the keys, values and leases that the request adds, without the values that it copies.
     pub(crate) fn added_bytes(&self) -> usize {
         self.growth().map_or(0, |growth| growth.bytes)
     }

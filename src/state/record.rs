@@ -6,6 +6,7 @@ use super::incarnation::RESTORE_STEP;
 use super::maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 use super::name::{RoleName, UserName};
 use super::password::PasswordHash;
+use super::role_set::RoleSet;
 use super::v2;
 use super::version::Version;
 use bytes::Bytes;
@@ -45,7 +46,7 @@ pub struct UserRecord {
     /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
     /// The user's roles, sorted by name.
-    pub roles: imbl::OrdSet<RoleName>,
+    pub roles: RoleSet,
     /// The auth revision that resulted from creating the user.
     pub created_revision: u64,
     /// The auth revision that resulted from the user's last password change.

@@ -11,8 +11,9 @@ use gatehouse::state::v2::{
 use gatehouse::state::{
     Alarm, AppliedEntry, ApplyError, ApplyResponse, DeleteResult, KeyAndRangeEnd, KeyValue,
     KvRecord, KvRevision, LeaseGrant, LeaseRecord, MaintenanceRole, MemberRecord, MemberRole,
-    Permission, PermissionKind, PersistedStateRecords, RangeResult, RoleName, SimpleTokenId,
-    StateMeta, StoreWrite, TokenRecord, TxnOpResponse, TxnResponse, UserName, UserRecord,
+    Permission, PermissionKind, PersistedStateRecords, RangeResult, RoleName, RoleSet,
+    SimpleTokenId, StateMeta, StoreWrite, TokenRecord, TxnOpResponse, TxnResponse, UserName,
+    UserRecord, Version,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
@@ -57,7 +58,7 @@ encodings! {
     KeyValue: KeyValue { key, value, create_revision, mod_revision, version, lease } =>
         encoded![key, value, create_revision, mod_revision, version, lease];
     UserRecord: UserRecord { password, no_password, roles, created_revision, password_revision } =>
-        encoded![password.0, no_password, BTreeSet::from_iter(roles.clone()), created_revision, password_revision];
+        encoded![password.0, no_password, Vec::from_iter(roles.iter().cloned()), created_revision, password_revision];
     Permission: Permission { kind, range: KeyAndRangeEnd { key, range_end } } => encoded![kind, key, range_end];
     PermissionKind: kind => match kind {
         PermissionKind::Read => 0_i64,
@@ -200,7 +201,20 @@ pub(crate) fn digest(previous: u64, entry: &AppliedEntry, meta: &StateMeta) -> u
         Err(error) => encoded![meta.kv_revision, 1_u8, error],
     };
     let position = encoded![previous, entry.index];
-    xxh3_64(&[position, auth_fields(meta), outcome, entry.writes.encode()].concat())
+    let writes = entry.writes.iter().map(|write| match write {
+        StoreWrite::User(name, Some(user))
+            if user.roles.len() > 64 && meta.version >= Version::V0_6 =>
+        {
+            let hashes = user.roles.iter().map(|it| xxh3_64(it.as_str().as_bytes()));
+            let user = UserRecord {
+                roles: RoleSet::default(),
+                ..user.clone()
+            };
+            encoded![8_u8, name, user, hashes.fold(0, u64::wrapping_add)]
+        }
+        write => write.encode(),
+    });
+    xxh3_64(&[position, auth_fields(meta), outcome, counted(writes)].concat())
 }
 
 /// Returns the auth hash of `records`, in which every role must have a single row.
@@ -218,4 +232,58 @@ pub(crate) fn kv_hash<'a>(
     bytes.extend(versions.flat_map(Hashed::encode));
     let [a, b, c, d, ..] = xxh3_64(&bytes).to_le_bytes();
     u32::from_le_bytes([a, b, c, d])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse::state::{
+        Caller, Command, KvValueReadError, KvValueSource, Op, PasswordHash, State, UserAdd,
+    };
+
+    struct NoValues;
+
+    impl KvValueSource for NoValues {
+        fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
+            unreachable!("no key was written at {at:?}")
+        }
+    }
+
+    /// No plan gives a user that many roles.
+    #[test]
+    fn digest_of_a_user_with_many_roles_matches_at_each_cluster_version() {
+        for version in [Version::V0_5, Version::V0_6] {
+            let mut records = PersistedStateRecords::default();
+            records.meta.version = version;
+            let mut state = State::restore(records);
+            let add = Op::UserAdd(UserAdd {
+                name: "u".into(),
+                password: PasswordHash::default(),
+                no_password: true,
+            });
+            let roles = (0..70).map(|number| RoleName(format!("r{number}")));
+            let grants = roles.clone().flat_map(|role| {
+                [
+                    Op::RoleAdd(role.clone()),
+                    Op::UserGrantRole("u".into(), role),
+                ]
+            });
+            let ops = [add]
+                .into_iter()
+                .chain(grants)
+                .chain(roles.map(Op::RoleDelete));
+            for (index, op) in (1..).zip(ops) {
+                let (before, caller) = (state.meta().digest, Caller::ANONYMOUS);
+                let command = Command {
+                    request_id: index,
+                    caller,
+                    op,
+                };
+                let entry = state.apply(index, 1, Some(command), &NoValues).unwrap();
+                assert_eq!(entry.result, Ok(ApplyResponse::Done));
+                let meta = state.meta();
+                assert_eq!(meta.digest, digest(before, &entry, &meta), "{index}");
+            }
+        }
+    }
 }

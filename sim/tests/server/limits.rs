@@ -11,9 +11,11 @@ use pb::request_op::Request as TxnOp;
 use std::time::Duration;
 use tokio::time::sleep;
 use tonic::Status;
+use tower::ServiceExt as _;
 
 const QUOTA: u64 = 20_000;
 const NO_SPACE: Option<(i32, &str)> = Some((8, "etcdserver: mvcc: database space exceeded"));
+const TOO_MANY: Option<(i32, &str)> = Some((2, "etcdserver: too many requests"));
 
 async fn used_bytes() -> f64 {
     sleep(Duration::from_secs(1)).await;
@@ -56,6 +58,25 @@ fn concurrent_writes_at_all_members_stay_within_the_quota() {
             },
         );
     }
+}
+
+#[test]
+fn value_that_a_put_stores_again_counts_towards_the_quota() {
+    simulate_configured(
+        1,
+        |config| config.quota_bytes = QUOTA,
+        |cluster| async move {
+            let root = cluster.enable_auth().await;
+            root.set("k", &"v".repeat(12_000)).await.unwrap();
+            let put = pb::PutRequest {
+                key: "k".into(),
+                ignore_value: true,
+                ..Default::default()
+            };
+            let result = root.kv().put(root.build_request(put)).await;
+            assert_eq!(error_code_and_text(&result), NO_SPACE);
+        },
+    );
 }
 
 #[test]
@@ -246,10 +267,7 @@ fn large_response_keeps_its_memory_until_its_client_has_read_it() {
         let token = cluster.client(0).login("root", "rootpw").await.unwrap();
         let other = cluster.client(0).with("token", &token);
         let refused = other.read_all(10, false, None).await;
-        assert_eq!(
-            error_code_and_text(&refused),
-            Some((2, "etcdserver: too many requests"))
-        );
+        assert_eq!(error_code_and_text(&refused), TOO_MANY);
         assert_eq!(
             unread
                 .get_mut()
@@ -263,5 +281,39 @@ fn large_response_keeps_its_memory_until_its_client_has_read_it() {
         );
         sleep(Duration::from_secs(1)).await;
         other.read_all(21, false, None).await.unwrap();
+    });
+}
+
+#[test]
+fn json_responses_and_lists_share_the_memory_for_responses() {
+    simulate(1, None, |cluster| async move {
+        scale_limits(DIVISOR);
+        let root = cluster.enable_auth().await;
+        root.set("k", &"v".repeat(100_000)).await.unwrap();
+        for letter in 'a'..='g' {
+            let name = letter.to_string().repeat(100_000);
+            let add = root.build_request(pb::AuthRoleAddRequest { name });
+            root.auth().role_add(add).await.unwrap();
+        }
+        let token = cluster.client(0).login("root", "rootpw").await.unwrap();
+        let other = cluster.client(0).with("token", &token);
+        let list = async || {
+            let request = other.build_request(pb::AuthRoleListRequest {});
+            other.auth().role_list(request).await.map(drop)
+        };
+        list().await.unwrap();
+        let reads = [r#"{"request_range":{"key":"aw=="}}"#; 21].join(",");
+        let request = http::Request::post("/v3/kv/txn")
+            .header("authorization", &token)
+            .body(tonic::body::Body::new(format!(
+                r#"{{"success":[{reads}]}}"#
+            )));
+        let unread = root.channel.clone().oneshot(request.unwrap()).await;
+        assert_eq!(unread.as_ref().unwrap().status(), 200);
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(error_code_and_text(&list().await), TOO_MANY);
+        drop(unread);
+        sleep(Duration::from_secs(1)).await;
+        list().await.unwrap();
     });
 }

@@ -201,7 +201,6 @@ macro_rules! unary_service {
                     Ok(()) => self.0.$call(&call, request.into_inner()).await,
                     Err(error) => Err(error),
                 };
-                let answer = answer.and_then(|message| self.0.reserve_list(&call, message));
                 record_end(handling, finish(&self.0, &call, answer).map(|message| respond(&call, message)))
             })*
 

@@ -239,10 +239,11 @@ impl Api {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view.state.user_get(&caller, &UserName(message.name))?;
         let roles = roles.into_iter().map(|role| role.0).collect();
-        Ok(pb::AuthUserGetResponse {
+        let response = pb::AuthUserGetResponse {
             header: Some(self.view_header(&view)),
             roles,
-        })
+        };
+        self.reserve_list(call, response)
     }
 
     pub(in crate::api) async fn user_list(
@@ -257,10 +258,11 @@ impl Api {
             .into_iter()
             .map(|user| user.0)
             .collect();
-        Ok(pb::AuthUserListResponse {
+        let response = pb::AuthUserListResponse {
             header: Some(self.view_header(&view)),
             users,
-        })
+        };
+        self.reserve_list(call, response)
     }
 
     pub(in crate::api) async fn role_get(
@@ -276,10 +278,11 @@ impl Api {
             .into_iter()
             .map(|permission| permission_to_pb(&permission))
             .collect();
-        Ok(pb::AuthRoleGetResponse {
+        let response = pb::AuthRoleGetResponse {
             header: Some(self.view_header(&view)),
             perm,
-        })
+        };
+        self.reserve_list(call, response)
     }
 
     pub(in crate::api) async fn role_list(
@@ -294,10 +297,11 @@ impl Api {
             .into_iter()
             .map(|role| role.0)
             .collect();
-        Ok(pb::AuthRoleListResponse {
+        let response = pb::AuthRoleListResponse {
             header: Some(self.view_header(&view)),
             roles,
-        })
+        };
+        self.reserve_list(call, response)
     }
 
     /// Proposes an auth change and returns the response header.

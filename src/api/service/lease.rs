@@ -87,13 +87,14 @@ impl Api {
             ResolvedCaller { caller, view } = self.resolve_after_read_index(call, newer).await?;
             self.report_served(call, &view);
         };
-        Ok(pb::LeaseTimeToLiveResponse {
+        let response = pb::LeaseTimeToLiveResponse {
             header: Some(self.view_header(&view)),
             id: message.id,
             ttl,
             granted_ttl,
             keys,
-        })
+        };
+        self.reserve_list(call, response)
     }
 
     pub(in crate::api) async fn lease_leases(
@@ -104,10 +105,11 @@ impl Api {
         call.audit().describe(AuditedRequestResources::all_leases);
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let ids = view.state.lease_ids(&caller)?;
-        Ok(pb::LeaseLeasesResponse {
+        let response = pb::LeaseLeasesResponse {
             header: Some(self.view_header(&view)),
             leases: ids.into_iter().map(|id| pb::LeaseStatus { id }).collect(),
-        })
+        };
+        self.reserve_list(call, response)
     }
 
     /// Returns the remaining TTL of lease `id` in whole seconds. It is 0 for a lease that has expired but is not revoked

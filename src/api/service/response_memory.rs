@@ -80,16 +80,12 @@ impl Api {
     }
 
     /// Reserves the memory of a built response that lists leases, their keys, users, roles or permissions.
-    pub(in crate::api) fn reserve_list<R: prost::Message>(
+    pub(super) fn reserve_list<R: prost::Message>(
         &self,
         call: &CallContext,
         response: R,
     ) -> Result<R, ApiError> {
-        if let "LeaseTimeToLive" | "LeaseLeases" | "UserGet" | "UserList" | "RoleGet" | "RoleList" =
-            call.rpc()
-        {
-            self.reserve_response(call, Some(response.encoded_len()))?;
-        }
+        self.reserve_response(call, Some(response.encoded_len()))?;
         Ok(response)
     }
 

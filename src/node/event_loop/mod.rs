@@ -4,6 +4,7 @@
 mod batches;
 mod defragment;
 mod members;
+mod pending_growth;
 mod preconditions;
 mod propose;
 mod quota;
@@ -17,7 +18,7 @@ use super::apply::{AppliedBatchResults, LogEntryApplier};
 use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
-use super::conf_change::{PendingGrowth, PendingRemovals};
+use super::conf_change::PendingRemovals;
 use super::defragmentation::DefragmentationState;
 use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
@@ -99,7 +100,7 @@ pub(super) struct DeferredEventLoopWork {
     retry_read_index: bool,
     defragmentation: DefragmentationState,
     removals: PendingRemovals,
-    growth: PendingGrowth,
+    growth: pending_growth::PendingGrowth,
     /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
     /// requested.
     truncate_up_to: Option<u64>,

@@ -1,7 +1,8 @@
 //! The leader's check of the quota. Only the leader sees all writes that are on their way through the log.
 
 use super::EventLoop;
-use crate::node::conf_change::{PendingGrowth, ProposalAppendOutcome, ProposalRejection};
+use super::pending_growth::PendingGrowth;
+use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use crate::state::Growth;
 use crate::wire::entry::decode;
 use bytes::Bytes;

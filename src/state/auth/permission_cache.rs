@@ -47,7 +47,7 @@ struct GrantedKeys {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Holders(OrdMap<RoleName, OrdSet<UserName>>);
 
-/// What a request does with keys.
+/// The kind of access that a request needs.
 #[derive(Clone, Copy)]
 pub(super) enum KeyUse {
     Read,
@@ -114,18 +114,21 @@ impl PermissionCache {
         before: Option<&UserRecord>,
         user: Option<&UserRecord>,
     ) {
-        let [old, new] = [before, user].map(|it| it.map(|it| it.roles.clone()).unwrap_or_default());
-        for_each_change(&old, &new, |role, times| {
-            self.holders.add(role, name, times)
+        let none = OrdSet::new();
+        let [old, new] = [before, user].map(|it| it.map_or(&none, |it| &*it.roles));
+        let permissions = self.by_user.entry(name.clone()).or_default();
+        for_each_change(old, new, |role, times| {
+            self.holders.add(role, name, times);
+            if role.as_str() == ROOT {
+                permissions.root = times > 0;
+            }
         });
-        let mut permissions = self.by_user.remove(name).unwrap_or_default();
-        permissions.root = new.contains(&RoleName::from(ROOT));
         let [old_merged, new_merged] =
-            [&old, &new].map(|roles| match roles.len() > SEPARATE_ROLES_MAX {
-                true => roles.clone(),
-                false => OrdSet::new(),
+            [old, new].map(|roles| match roles.len() > SEPARATE_ROLES_MAX {
+                true => roles,
+                false => &none,
             });
-        for_each_change(&old_merged, &new_merged, |role, times| {
+        for_each_change(old_merged, new_merged, |role, times| {
             self.merging_holders.add(role, name, times);
             if let Some(keys) = self.by_role.get(role).filter(|_| !new_merged.is_empty()) {
                 permissions.merged.add_all(keys, times);
@@ -133,11 +136,11 @@ impl PermissionCache {
         });
         permissions.separate.clear();
         if new_merged.is_empty() {
-            permissions.separate.extend(new);
+            permissions.separate.extend(new.iter().cloned());
             permissions.merged = GrantedKeys::default();
         }
-        if user.is_some() {
-            self.by_user.insert(name.clone(), permissions);
+        if user.is_none() {
+            self.by_user.remove(name);
         }
     }
 

@@ -65,8 +65,7 @@ impl AuthStore {
             return None;
         };
         let held = &self.users.get(user)?.roles;
-        let names = held.iter().chain([role]);
-        (!held.contains(role)).then(|| names.map(|name| name.as_str().len()).sum())
+        (!held.contains(role)).then(|| held.name_bytes() + role.as_str().len())
     }
 
     /// Returns the names of all roles.

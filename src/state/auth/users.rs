@@ -109,7 +109,7 @@ impl AuthStore {
         if role.as_str() != ROOT && !self.roles.contains_key(&role) {
             return Err(ApplyError::RoleNotFound);
         }
-        if user.roles.insert(role).is_none() {
+        if user.roles.insert(role) {
             self.bump_revision(effects);
             self.set_user(name, Some(user), effects);
         }
@@ -133,7 +133,7 @@ impl AuthStore {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         let mut user = self.user(&name)?.clone();
-        if user.roles.remove(role).is_none() {
+        if !user.roles.remove(role) {
             return Err(ApplyError::RoleNotGranted);
         }
         self.bump_revision(effects);

@@ -32,8 +32,8 @@ impl Version {
     /// `--strict-reconfig-check=false` takes effect, and a compaction does not change the result of HashKV.
     pub const V0_5: Version = Version::new(0, 5);
 
-    /// Gatehouse 0.9. From this version on, every cluster has a [`HistoryId`](super::HistoryId), and a restored one can
-    /// skip revisions.
+    /// Gatehouse 0.9. From this version on, every cluster has a [`HistoryId`](super::HistoryId), a restored one can
+    /// skip revisions, leases and v2 keys count towards the quota, and the digest takes a checksum of many roles.
     pub const V0_6: Version = Version::new(0, 6);
 
     /// The newest version that this build supports. A release raises it only if members must agree on a change.
