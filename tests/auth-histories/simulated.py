@@ -59,6 +59,7 @@ def plan(rng: Random) -> str:
     fault = dict(kind=rng.choice(["kill", "pause", "cut-off"]), member=rng.randint(1, 3), at_ms=[300, 700], for_ms=[100, 1500])
     liveness = dict(user="root", password="p-1")
     fields = dict(version=1, name="auth", why="Calls race with changes.", setup=setup, liveness=liveness, client=clients, fault=[fault])
+    fields["expect"] = dict(failing_steps=True)
     return "".join(f"{name} = {json.dumps(value, separators=(', ', ' = '))}\n" for name, value in fields.items())
 
 

@@ -104,7 +104,6 @@ impl InjectedDelayTracker {
             if counter.has_closed() {
                 return scheduled;
             }
-            recorder.note_window(position);
             let name = window.name();
             let new = || Rng::new(seed, RngPurpose::Windows).named(&format!("{name} {member}"));
             let rng = rngs.entry((name, member)).or_insert_with(new);
@@ -114,6 +113,9 @@ impl InjectedDelayTracker {
                 rng.chance(held.chance),
                 rng.between(held.ms.low, held.ms.high),
             );
+            if hold {
+                recorder.note_window(position);
+            }
             let delay = Duration::from_millis(if hold { ms } else { 0 });
             if !delay.is_zero() {
                 recorder.note_delay(subject, delay, false);

@@ -1,6 +1,6 @@
 //! Decides whether the runs of a plan have tested what the plan states.
 //!
-//! A plan states its faults, windows, stalls and expectations, that its clients get an answer and change access, and the
+//! A plan states its faults, windows, stalls and expectations, that each client and each change of access works, and the
 //! steps of its race. Each is a *goal*, which some run must reach. A run's name states its order and its delays, which that run
 //! must have. Without either, the verdict is `undecided`. Generated plans and the cells of the matrix have their own proofs.
 
@@ -69,8 +69,9 @@ impl Evidence {
 
     /// Returns `ok` if there is no doubt and every goal was reached, and otherwise `undecided`.
     pub fn verdict(&self) -> Verdict {
+        // A missed goal, such as a failed login, is often the cause of the doubts.
         let missed = self.missed.iter().flat_map(BTreeMap::values);
-        let mut reasons = Vec::from_iter(self.doubts.iter().chain(missed).cloned());
+        let mut reasons = Vec::from_iter(missed.chain(&self.doubts).cloned());
         if reasons.is_empty() {
             return Verdict::ok();
         }
@@ -100,22 +101,37 @@ impl Evidence {
         last: &mut FinishedRun,
         own_seeds: impl FnOnce() -> Vec<u64>,
     ) {
-        if self.has_failure || self.verdict().is_ok() {
+        if self.has_failure {
             return;
         }
         let plan = Arc::new(Plan {
             variation: RunVariation::default(),
             ..Plan::clone(&spec.plan)
         });
-        for seed in own_seeds() {
+        let seeds = (!self.verdict().is_ok()).then(own_seeds);
+        for seed in seeds.into_iter().flatten() {
             let has_run = self.seeds.contains(&seed) || seed == last.seed && *plan == *spec.plan;
             if !has_run && !self.verdict().is_ok() {
                 let own = run(&plan, seed, &spec.options);
                 match own.verdict.is_ok() || own.bug.is_some() {
                     true => self.add(&own),
-                    false => self.add_doubt([format!("the plan's own seed {seed} is not ok")]),
+                    false => {
+                        let sentence = format!("the plan's own seed {seed} gives {}", own.verdict);
+                        return last
+                            .set_undecided(Verdict::undecided(Property::Coverage, sentence));
+                    }
                 }
             }
+        }
+        if last.notes.has_goals {
+            // Only `explore` has to reach the order in which the call is denied.
+            self.check_race(
+                &RunSpec {
+                    plan,
+                    ..spec.clone()
+                },
+                false,
+            );
         }
         last.set_undecided(self.verdict());
     }
@@ -123,6 +139,10 @@ impl Evidence {
     /// Requires that the change of the race of `spec` decides its call: some run must allow the call, and some run must
     /// deny it. A run without the change counts too, because the plan's waits can rule out one of the two.
     pub fn require_race(&mut self, spec: &RunSpec) {
+        self.check_race(spec, true);
+    }
+
+    fn check_race(&mut self, spec: &RunSpec, has_all_orders: bool) {
         use ExpectedOutcome::{Ok, Open};
         let Some(race) = spec.plan.racing_steps() else {
             return;
@@ -130,8 +150,10 @@ impl Evidence {
         let (call, change, op) = (race.call.label, race.change.label, &race.change.step.op);
         let AnswerCounts { allowed, denied } = self.answers(call);
         let expects_success = race.call.step.when.expect.map(|it| matches!(it, Ok | Open));
-        let lacks_allowed = allowed == 0 && (removes_access(op) || expects_success != Some(false));
-        let lacks_denied = denied == 0 && is_auth_change(op) && expects_success != Some(true);
+        let may_allow = has_all_orders && expects_success != Some(false);
+        let may_deny = has_all_orders && expects_success != Some(true);
+        let lacks_allowed = allowed == 0 && (removes_access(op) || may_allow);
+        let lacks_denied = denied == 0 && is_auth_change(op) && may_deny;
         if !lacks_allowed && !lacks_denied || !self.verdict().is_ok() {
             return;
         }

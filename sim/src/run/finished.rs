@@ -98,9 +98,10 @@ impl FinishedRun {
     }
 
     /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a
-    /// property. A run that only panicked or stopped making progress does not count.
+    /// property. A run that only panicked or stopped making progress does not count, nor does an expectation that is wrong.
     pub fn found_bug(&self) -> bool {
         self.bug.is_some()
+            && !self.notes.fails_without_bug
             && self.verdict.kind == VerdictKind::Violation
             && self.verdict.property.as_deref() != Some(Property::Panic.id())
     }

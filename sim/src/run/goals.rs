@@ -13,6 +13,7 @@ pub(super) fn complete(plan: &Plan, run: &mut FinishedRun) {
     if is_generated(&plan.name) || notes.cell_answer.is_some() || is_adapted {
         return notes.missed_goals.clear();
     }
+    notes.has_goals = true;
     for faults::MissedPart {
         name,
         reason,

@@ -53,7 +53,7 @@ use gatehouse::planted::Bug;
 use gatehouse::platform::links;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use simulation::Simulation;
 use std::sync::Arc;
 use std::time::Instant;
@@ -133,7 +133,40 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         notes,
     };
     goals::complete(plan, &mut run);
+    if run.bug.is_some() && violates_plan(&run) {
+        check_without_bug(plan, options, &mut run);
+    }
     run
+}
+
+fn violates_plan(run: &FinishedRun) -> bool {
+    run.verdict.kind == VerdictKind::Violation
+        && run.verdict.property.as_deref() == Some(Property::Scenario.id())
+}
+
+/// Finds out whether the planted bug is what violates an expectation in `failed`. The plan itself may be wrong.
+fn check_without_bug(plan: &Plan, options: &RunOptions, failed: &mut FinishedRun) {
+    let plan = Arc::new(Plan {
+        bug: None,
+        ..plan.clone()
+    });
+    let options = RunOptions {
+        general: options.general,
+        etcd: options.etcd.clone(),
+        brief: true,
+        ..RunOptions::default()
+    };
+    if violates_plan(&run(&plan, failed.seed, &options)) {
+        failed.notes.fails_without_bug = true;
+        let (part, reason) = (
+            "the planted bug is not the cause",
+            "the run also fails without it",
+        );
+        failed
+            .notes
+            .untested
+            .insert(part.to_owned(), reason.to_owned());
+    }
 }
 
 async fn phases<W: Workload>(environment: WorkloadEnvironment) {

@@ -101,6 +101,7 @@ pub fn shrink(
     // Drop the minimum counts, which apply only to passing runs.
     plan.expect = RunExpectations {
         max_gap_ms: plan.expect.max_gap_ms,
+        failing_steps: !plan.clients.is_empty(),
         ..RunExpectations::default()
     };
     let finding = run.verdict.signature.clone();

@@ -94,6 +94,12 @@ fn unknown_value_and_impossible_cell_are_rejected() {
         &["matrix", "put", "open"],
         "no cell has the values put open",
     );
+    let filter = "matrix put role-deleted token-expired lagging after certificate";
+    assert_rejected(
+        report.path(),
+        &Vec::from_iter(filter.split(' ')),
+        "no cell has the values token-expired",
+    );
     let cell = "put--role-revoked--leader--open--jwt--grpc--bounded";
     assert_rejected(
         report.path(),

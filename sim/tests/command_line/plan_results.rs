@@ -19,14 +19,17 @@ pub(super) fn write_put_plan(directory: &Path, name: &str, expect: &str, fields:
 fn plan_that_finds_its_planted_bug_does_not_hide_the_failure_of_another_plan() {
     let report = tempfile::tempdir().unwrap();
     let plan = |name, expect, fields| write_put_plan(report.path(), name, expect, fields);
-    // Any violation counts as finding the bug.
-    let found = plan("found", "denied", "bug = 'token-activation-lag'");
+    let found = report.path().join("found.toml");
+    let token_lag = include_str!("../../../scenarios/auth/token-lag.toml");
+    let text = token_lag.replace("name = \"token-lag\"", "name = 'found'");
+    std::fs::write(&found, format!("bug = 'token-activation-lag'\n{text}")).unwrap();
+    let found = found.to_str().unwrap();
     for (other, code) in [
         (plan("passes", "ok", ""), 0),
         (plan("fails", "denied", ""), 1),
         (plan("missed", "ok", "bug = 'authn-changepw-toctou/b'"), 1),
     ] {
-        let output = simulate(report.path(), &["run", &found, &other]);
+        let output = simulate(report.path(), &["run", found, &other, "--seed", "1"]);
         assert_eq!(output.status.code(), Some(code), "{other}: {output:?}");
     }
 }
@@ -112,10 +115,26 @@ fn error_in_a_fault_names_its_field() {
 }
 
 #[test]
+fn long_list_of_notes_is_cut() {
+    let report = tempfile::tempdir().unwrap();
+    let path = report.path().join("notes.toml");
+    let refused = "{ do = 'lease-revoke', lease = 7 }, ".repeat(45);
+    let plan = format!(
+        "version = 1\nname = 'p'\nclient = [{{ name = 'c', steps = [{refused}{{ do = 'get', key = 'k' }}] }}]"
+    );
+    std::fs::write(&path, plan).unwrap();
+    let output = simulate(report.path(), &["run", path.to_str().unwrap()]);
+    assert!(
+        stdout(&output).contains("5 more notes not shown"),
+        "{output:?}"
+    );
+}
+
+#[test]
 fn text_of_a_plan_is_escaped_and_shortened() {
     let report = tempfile::tempdir().unwrap();
     let path = report.path().join("text.toml");
-    let (hostile, long) = (r"\u001b[31m\nok: 1 run", "k".repeat(50_000));
+    let (hostile, long) = (r"\u001b[31m\u202e\nok: 1 run", "k".repeat(50_000));
     for (client, user, code) in [(hostile, "u", 2), ("c", hostile, 1), ("c", &long, 1)] {
         let plan = format!(
             "version = 1\nname = 'p'\n[[client]]\nname = \"{client}\"
@@ -126,7 +145,7 @@ fn text_of_a_plan_is_escaped_and_shortened() {
         let text = stdout(&output) + &super::stderr(&output);
         assert_eq!(output.status.code(), Some(code), "{text}");
         assert!(
-            text.len() < 5_000 && !text.contains('\x1b') && !text.contains("\nok"),
+            text.len() < 5_000 && !text.contains(['\x1b', '\u{202e}']) && !text.contains("\nok"),
             "{text}"
         );
     }

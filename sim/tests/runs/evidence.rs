@@ -106,27 +106,152 @@ fn race_whose_change_does_not_decide_its_call_is_undecided() {
     }
 }
 
+/// Returns a plan in which `admin` and `alice` take these steps. Alice may write the key `a`.
+fn plan_with(admin: &str, alice: &str) -> Plan {
+    let text = format!(
+        "version = 1\nname = 'p'\nliveness = {{ user = 'root', password = 'p' }}
+        setup = [
+          {{ do = 'user-add', user = 'root', password = 'p' }},
+          {{ do = 'grant-role', user = 'root', role = 'root' }},
+          {{ do = 'role-add', role = 'app' }},
+          {{ do = 'grant-permission', role = 'app', grant = {{ kind = 'write', key = 'a' }} }},
+          {{ do = 'user-add', user = 'alice', password = 'p' }},
+          {{ do = 'grant-role', user = 'alice', role = 'app' }},
+          {{ do = 'auth-enable' }},
+        ]
+        client = [{{ name = 'admin', steps = [{admin}] }}, {{ name = 'alice', steps = [{alice}] }}]"
+    );
+    toml::from_str(&text).unwrap()
+}
+
+const ADMIN: &str =
+    "{ do = 'login', user = 'root', password = 'p' }, { do = 'role-add', role = 'other' },
+    { do = 'revoke-role', user = 'alice', role = 'app', wait_for = 'first', label = 'revoke' }";
+const ALICE: &str =
+    "{ do = 'login', user = 'alice', password = 'p' }, { do = 'put', key = 'a', label = 'first' },
+    { do = 'put', key = 'a', wait_for = 'revoke' }";
+
 #[test]
-fn plan_without_expectations_needs_an_answer_and_its_change() {
-    let setup = "setup = [{ do = 'user-add', user = 'u', password = 'p' }]";
-    for (step, problem) in [
-        ("do = 'user-delete', user = 'u'", ""),
-        ("do = 'user-delete', user = 'v', expect = 'refused'", ""),
+fn mistake_in_a_step_without_an_expectation_makes_the_plan_undecided() {
+    let no_call = "a call of client \"alice\" succeeded in no run";
+    for (right, wrong, problem) in [
+        ("", "", ""),
         (
-            "do = 'user-delete', user = 'v'",
+            "'alice', role",
+            "'alcie', role",
+            "step 3 of client \"admin\" succeeded in no run",
+        ),
+        ("'alice', role", "'alcie', expect = 'refused', role", ""),
+        (
+            "do = 'login', user = 'root', password = 'p'",
+            "do = 'user-list'",
             "access was changed in no run",
         ),
         (
-            "do = 'put', key = 'k', timeout_ms = 1",
-            "a call was answered in no run",
+            "'alice', password = 'p'",
+            "'alice', password = 'q'",
+            no_call,
         ),
+        ("key = 'a'", "key = 'b'", no_call),
+        ("key = 'a'", "key = 'a', timeout_ms = 1", no_call),
+        ("key = 'a'", "key = 'b', expect = 'denied'", ""),
+    ] {
+        let [admin, alice] = [ADMIN, ALICE].map(|steps| steps.replace(right, wrong));
+        let verdict = conclusion(plan_with(&admin, &alice), &[]);
+        assert_eq!(verdict.is_ok(), problem.is_empty(), "{wrong}: {verdict}");
+        assert!(verdict.sentence.contains(problem), "{wrong}: {verdict}");
+    }
+}
+
+#[test]
+fn minimum_counts_do_not_excuse_a_misspelt_change() {
+    let mut plan = plan_with(&ADMIN.replace("alice", "alcie"), ALICE);
+    plan.expect.allowed = 1;
+    assert_eq!(conclusion(plan, &[]).kind, VerdictKind::Undecided);
+}
+
+#[test]
+fn change_of_access_needs_authentication() {
+    let without_login = |steps: &'static str| steps.split_once("},").unwrap().1;
+    let mut plan = plan_with(without_login(ADMIN), without_login(ALICE));
+    plan.setup.pop();
+    let verdict = conclusion(plan, &[]);
+    assert!(verdict.sentence.contains("never on"), "{verdict}");
+}
+
+#[test]
+fn run_of_a_race_needs_a_call_that_the_change_takes_away() {
+    let mut plan = Plan::clone(&scenarios::built_in("race-stale-follower").unwrap());
+    plan.setup
+        .retain(|step| !matches!(step.op, Op::GrantPermission { .. }));
+    steps(&mut plan).for_each(|step| step.when.expect = None);
+    plan.expect.allowed = 0;
+    let verdict = conclusion(plan, &[]);
+    assert!(
+        verdict.sentence.contains("was allowed in no run"),
+        "{verdict}"
+    );
+}
+
+#[test]
+fn wrong_expectation_does_not_find_a_planted_bug() {
+    let alice = ALICE.replace("'revoke'", "'revoke', expect = 'ok'");
+    let mut spec = spec(plan_with(ADMIN, &alice));
+    spec.options.bug = Some(gatehouse::planted::Bug::RootUnprotected);
+    let run = run(&spec.plan, spec.seed, &spec.options);
+    assert_eq!(run.verdict.kind, VerdictKind::Violation);
+    assert!(!run.found_bug());
+}
+
+#[test]
+fn later_pause_does_not_excuse_an_expectation_in_an_order() {
+    let admin =
+        ADMIN.replace("wait_for = 'first', ", "") + ", { do = 'user-list', after_ms = 900 }";
+    let alice = "{ do = 'login', user = 'alice', password = 'p' }, { do = 'put', key = 'a', label = 'write', expect = 'ok' }";
+    let mut plan = plan_with(&admin, alice);
+    (plan.race.from, plan.race.until) = (Some("revoke".into()), Some("write".into()));
+    let found = explore_orders(&spec(plan), 1, &mut Caveats::default(), |_| {
+        ControlFlow::Continue(())
+    });
+    assert!(found.unwrap().failing.is_some());
+}
+
+#[test]
+fn window_counts_only_if_it_delays_a_client() {
+    for (call, chance, is_ok) in [
+        ("get", 1.0, true),
+        ("get", 1e-9, false),
+        ("put", 1.0, false),
     ] {
         let text = format!(
-            "version = 1\nname = 'p'\n{setup}\nclient = [{{ name = 'c', steps = [{{ {step} }}] }}]"
+            "version = 1\nname = 'p'\nwindow = [{{ name = 'read-index-to-check', ms = 10, chance = {chance:?} }}]
+            setup = [{{ do = 'get', key = 'k' }}]\nclient = [{{ name = 'c', steps = [{{ do = '{call}', key = 'k' }}] }}]"
         );
         let verdict = conclusion(toml::from_str(&text).unwrap(), &[]);
-        assert_eq!(verdict.is_ok(), problem.is_empty(), "{verdict}");
-        assert!(verdict.sentence.contains(problem), "{verdict}");
+        assert_eq!(verdict.is_ok(), is_ok, "{call} {chance}: {verdict}");
+    }
+}
+
+#[test]
+fn v2_keys_and_values_may_have_any_characters() {
+    let plan = |key: &str| {
+        let text = format!(
+            "version = 1\nname = 'p'\nclient = [{{ name = 'c', steps = [
+              {{ do = 'v2', ask.put = {{ key = '{key}', value = 'a&b=c +%' }}, expect = 'ok' }},
+              {{ do = 'v2', ask.get.key = '{key}', expect = 'ok' }},
+            ] }}]"
+        );
+        toml::from_str::<Plan>(&text).unwrap()
+    };
+    assert!(conclusion(plan("/my key?#%é"), &[]).is_ok());
+    for key in ["k", "/a/../b", "/a//b"] {
+        assert!(
+            plan(key)
+                .check()
+                .unwrap_err()
+                .problem
+                .starts_with("a v2 key")
+        );
     }
 }
 
@@ -170,4 +295,12 @@ fn window_that_the_set_up_has_used_up_is_not_reached() {
             "{verdict}"
         );
     }
+}
+
+#[test]
+fn plan_can_expect_failing_steps() {
+    let mut plan = plan_with(ADMIN, &ALICE.replace("key = 'a'", "key = 'b'"));
+    assert!(!conclusion(plan.clone(), &[]).is_ok());
+    plan.expect.failing_steps = true;
+    assert!(conclusion(plan, &[]).is_ok());
 }

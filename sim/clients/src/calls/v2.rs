@@ -8,6 +8,7 @@ use gatehouse_judge::calls::notes;
 use gatehouse_judge::record::{Grant, GrantKind, Op, Reply, ReturnedKeyValue, V2Ask};
 use gatehouse_judge::text::Text;
 use http::{Method, Request, StatusCode, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -51,16 +52,21 @@ impl CallContext<'_> {
 
     #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     fn v2_http_request(&self, v2_request: &V2Ask) -> V2HttpRequest {
-        let user = |name: &Text| format!("auth/users/{name}");
-        let role = |name: &Text| format!("auth/roles/{name}");
+        let keys = |key: &Text, query: &str| format!("keys{}{query}", encoded(key));
+        let user = |name: &Text| format!("auth/users/{}", encoded(name));
+        let role = |name: &Text| format!("auth/roles/{}", encoded(name));
         let patterns = |pattern: &Text| json!({ "kv": { "read": [pattern], "write": [pattern] } });
         let get = |path: String| (Method::GET, path, Value::Null);
         let (method, path, body) = match v2_request {
             V2Ask::Put { key, value } => {
-                return (Method::PUT, format!("keys{key}"), format!("value={value}"));
+                return (
+                    Method::PUT,
+                    keys(key, ""),
+                    format!("value={}", encoded(value)),
+                );
             }
-            V2Ask::Get { key, quorum } => get(format!("keys{key}?quorum={quorum}")),
-            V2Ask::Watch { key } => get(format!("keys{key}?wait=true")),
+            V2Ask::Get { key, quorum } => get(keys(key, &format!("?quorum={quorum}"))),
+            V2Ask::Watch { key } => get(keys(key, "?wait=true")),
             V2Ask::User {
                 name,
                 password,
@@ -109,15 +115,15 @@ impl CallContext<'_> {
             ),
             V2Ask::Enable {} => (Method::PUT, "auth/enable".to_owned(), Value::Null),
             V2Ask::Disable {} => (Method::DELETE, "auth/enable".to_owned(), Value::Null),
-            V2Ask::GetRecursive { key } => get(format!("keys{key}?recursive=true")),
-            V2Ask::WatchRecursive { key } => get(format!("keys{key}?recursive=true&wait=true")),
-            V2Ask::WatchHistory { key } => get(format!("keys{key}?wait=true&waitIndex=1")),
+            V2Ask::GetRecursive { key } => get(keys(key, "?recursive=true")),
+            V2Ask::WatchRecursive { key } => get(keys(key, "?recursive=true&wait=true")),
+            V2Ask::WatchHistory { key } => get(keys(key, "?wait=true&waitIndex=1")),
             V2Ask::Delete { key, recursive } => (
                 Method::DELETE,
-                format!("keys{key}?recursive={recursive}"),
+                keys(key, &format!("?recursive={recursive}")),
                 Value::Null,
             ),
-            V2Ask::UserGet { name } => get(format!("auth/users/{name}")),
+            V2Ask::UserGet { name } => get(user(name)),
             V2Ask::UserList {} => get("auth/users".to_owned()),
             V2Ask::UserUpdate {
                 name,
@@ -125,28 +131,38 @@ impl CallContext<'_> {
                 revoke,
             } => {
                 let body = json!({ "user": name, "grant": grant, "revoke": revoke });
-                (Method::PUT, format!("auth/users/{name}"), body)
+                (Method::PUT, user(name), body)
             }
-            V2Ask::RoleGet { role } => get(format!("auth/roles/{role}")),
+            V2Ask::RoleGet { role: name } => get(role(name)),
             V2Ask::RoleList {} => get("auth/roles".to_owned()),
             V2Ask::RoleUpdate {
-                role,
+                role: name,
                 grant_read,
                 grant_write,
                 revoke_read,
                 revoke_write,
             } => {
                 let body = json!({
-                    "role": role,
+                    "role": name,
                     "permissions": { "kv": { "read": [], "write": [] } },
                     "grant": { "kv": { "read": grant_read, "write": grant_write } },
                     "revoke": { "kv": { "read": revoke_read, "write": revoke_write } },
                 });
-                (Method::PUT, format!("auth/roles/{role}"), body)
+                (Method::PUT, role(name), body)
             }
         };
         (method, path, body.to_string())
     }
+}
+
+/// Encodes `text` for a path or a form.
+fn encoded(text: &str) -> PercentEncode<'_> {
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'/')
+        .remove(b'-')
+        .remove(b'_')
+        .remove(b'.');
+    utf8_percent_encode(text, ENCODED)
 }
 
 /// Converts an error response of etcd's v2 API to a status. If the response reports a server error, the status leaves

@@ -114,7 +114,11 @@ pub fn adapt_scenario_to_etcd(plan: &mut Plan) -> Vec<String> {
         )),
     });
     plan.expect.marks.clear();
-    if std::mem::take(&mut plan.expect) != RunExpectations::default() {
+    let kept = RunExpectations {
+        failing_steps: plan.expect.failing_steps,
+        ..RunExpectations::default()
+    };
+    if std::mem::replace(&mut plan.expect, kept.clone()) != kept {
         removed.push("the section [expect]".to_owned());
     }
     plan.windows.clear();

@@ -583,6 +583,10 @@ pub struct RunExpectations {
     /// response. The pause before the client's next call is not counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
+    /// Whether steps without an `expect` need neither succeed nor reach a window. This suits plans whose steps nobody
+    /// chose: random ones, and shrunk ones, which may have lost what a step depends on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failing_steps: bool,
 }
 
 #[expect(

@@ -25,7 +25,8 @@ pub fn abbreviated(message: &str) -> String {
 pub fn one_line(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
-        match character.is_control() && character != '\t' {
+        let sets_direction = matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        match character.is_control() && character != '\t' || sets_direction {
             true => escaped.extend(character.escape_debug()),
             false => escaped.push(character),
         }

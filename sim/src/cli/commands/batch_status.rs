@@ -4,6 +4,7 @@ use super::ExitStatus;
 use crate::cli::output::RunSummary;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::run_name::is_generated;
 use std::collections::BTreeMap;
 
 /// Share of a profile's generated plans that may prove nothing.
@@ -21,7 +22,7 @@ pub(super) struct BatchStatus {
 impl BatchStatus {
     pub(super) fn add(&mut self, run: &RunSummary<'_>) {
         let mut status = ExitStatus::of(run.verdict);
-        if run.scenario.starts_with("fuzz-") {
+        if is_generated(run.scenario) {
             let (plans, empty) = self.generated.entry(run.scenario.to_owned()).or_default();
             *plans += 1;
             if (run.verdict, run.property) == (VerdictKind::Undecided, Some("coverage")) {
@@ -87,6 +88,7 @@ mod tests {
         assert_eq!(status("fuzz-auth", "coverage", 99), ExitStatus::Success);
         assert_eq!(status("fuzz-auth", "coverage", 98), ExitStatus::Undecided);
         assert_eq!(status("fuzz-auth", "LIN", 999), ExitStatus::Undecided);
+        assert_eq!(status("fuzz-mine", "coverage", 999), ExitStatus::Undecided);
         assert_eq!(status("new-enemy", "coverage", 999), ExitStatus::Undecided);
     }
 }

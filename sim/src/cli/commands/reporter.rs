@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const OVERVIEW_NOTES_MAX: usize = 10;
+const NOTES_MAX: usize = 40;
 
 /// Prints and stores run results as they arrive, and summarises them at the end.
 pub(crate) struct RunReporter<'r, W: Write> {
@@ -222,6 +223,9 @@ impl<'r, W: Write> RunReporter<'r, W> {
                     "{} notes on steps and faults are not shown; `run SCENARIO` prints them",
                     notes.len()
                 )];
+            } else if notes.len() > NOTES_MAX {
+                let more = notes.split_off(NOTES_MAX).len();
+                notes.push(format!("{} not shown", counted(more as u64, "more note")));
             }
             notes
                 .iter()

@@ -68,28 +68,28 @@ pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
 
 /// The runs of a command: one for each combination of planted bug, scenario and seed. They are numbered, and not listed,
 /// because there can be millions.
-struct Work<'w> {
+pub(super) struct Work<'w> {
     /// The options and the scenario of each series of runs, with the number of the first run after it.
     series: Vec<(RunOptions, &'w Scenario, usize)>,
     seed_args: &'w SeedArgs,
     is_backwards: bool,
-    count: usize,
+    pub(super) count: usize,
 }
 
 impl<'w> Work<'w> {
-    fn new(scenarios: &'w [Scenario], seed_args: &'w SeedArgs, args: &ValidatedArgs) -> Work<'w> {
+    pub(super) fn new(
+        plans: impl Iterator<Item = (RunOptions, &'w Scenario)>,
+        seed_args: &'w SeedArgs,
+        is_backwards: bool,
+    ) -> Work<'w> {
         let (mut series, mut count) = (Vec::new(), 0);
-        for bug in args.bug_runs() {
-            let options = args.options(bug);
-            for scenario in scenarios {
-                let given = seed_args
-                    .given()
-                    .map(|it| SeedSequence::of(&it, None).count);
-                count += given.unwrap_or(scenario.plan.seeds.len().max(1));
-                series.push((options.clone(), scenario, count));
-            }
+        let given = seed_args
+            .given()
+            .map(|it| SeedSequence::of(&it, None).count);
+        for (options, scenario) in plans {
+            count += given.unwrap_or(scenario.plan.seeds.len().max(1));
+            series.push((options, scenario, count));
         }
-        let is_backwards = args.backwards;
         Work {
             series,
             seed_args,
@@ -99,7 +99,7 @@ impl<'w> Work<'w> {
     }
 
     /// Returns the file and the run with `number`, and whether that is the last of its series.
-    fn get(&self, number: usize) -> (&'w Path, RunSpec, bool) {
+    pub(super) fn get(&self, number: usize) -> (&'w Path, RunSpec, bool) {
         let number = if self.is_backwards {
             self.count - 1 - number
         } else {
@@ -142,7 +142,9 @@ pub(crate) fn execute(
     let races = scenarios.iter().filter(|it| rank(it).is_some());
     // A given file may have the name of a scenario, but another plan.
     let may_be_edited = !files.is_empty();
-    let work = Work::new(&scenarios, seed_args, args);
+    let options = args.bug_runs().into_iter().map(|bug| args.options(bug));
+    let plans = options.flat_map(|options| scenarios.iter().map(move |it| (options.clone(), it)));
+    let work = Work::new(plans, seed_args, args.backwards);
     let mut report = RunReporter::new(args, work.count, None, out)?;
     // A single scenario is not expected to reach every coverage point.
     report.expects_full_coverage = scenarios.len() > 1;
@@ -297,7 +299,7 @@ mod tests {
             panic!("expected the run command");
         };
         let all = scenarios::all().unwrap();
-        let work = Work::new(&all, &seeds, &args);
+        let work = Work::new(all.iter().map(|it| (args.options(None), it)), &seeds, false);
         assert_eq!(work.count, all.len() * 10_000_000);
         for (number, at, seed) in [(9_999_999, 0, 10_000_000), (10_000_000, 1, 1)] {
             let (file, spec, is_last) = work.get(number);

@@ -151,7 +151,7 @@ pub(super) fn missed_parts(plan: &Plan, notes: &RunDiagnostics) -> Vec<MissedPar
     let windows = windows.map(|(at, it)| MissedPart {
         name: format!("window {} ({})", at + 1, it.name),
         reason: "was never reached",
-        advice: "let a client's call pass it within half of limit_ms",
+        advice: "let a client's call pass it within half of limit_ms, raise its chance",
     });
     names.chain(stalls).chain(windows).collect()
 }

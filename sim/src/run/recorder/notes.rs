@@ -43,6 +43,10 @@ pub struct RunDiagnostics {
     pub(crate) undecided: BTreeMap<String, String>,
     /// The plan's goals that this run has not reached, each with a sentence for the user.
     pub(crate) missed_goals: BTreeMap<String, String>,
+    /// Whether the plan has goals. A generated plan and a cell have other proofs.
+    pub(crate) has_goals: bool,
+    /// Whether the run violates an expectation of its plan, and does so without the planted bug too.
+    pub(crate) fails_without_bug: bool,
     /// Whether each step of `[race]` was allowed or its caller denied, by label. Other outcomes are left out.
     pub(crate) racing_answers: BTreeMap<String, bool>,
     /// The delays that the simulator injected, in the order in which they began. The list has the random delays inside

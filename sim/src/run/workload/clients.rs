@@ -51,8 +51,8 @@ impl Workload for ClientWorkload {
     async fn work(&mut self) {
         let context = &self.context;
         if self.is_serving {
-            // A window that the set-up has used up tests nothing about the clients.
-            if self.delays.has_closed() && !context.plan.clients.is_empty() {
+            // A window that only the set-up has passed tests nothing about the clients.
+            if !context.plan.clients.is_empty() && !context.plan.expect.failing_steps {
                 context.recorder.forget_reached_windows();
             }
             run_clients_and_faults(context).await;

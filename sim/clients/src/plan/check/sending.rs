@@ -2,7 +2,7 @@
 
 use super::{CheckResult, invalid};
 use crate::plan::{ClientSpec, ExpectedOutcome, PlanStep};
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, V2Ask};
 
 /// Maximum number of calls that one step sends at once.
 const IN_FLIGHT_MAX: u64 = 1_000;
@@ -88,5 +88,35 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
              certificate that names a user",
         );
     }
-    Ok(())
+    check_v2_key(field, &step.op)
+}
+
+fn check_v2_key(field: &str, op: &Op) -> CheckResult {
+    match op {
+        Op::V2 { ask, .. } if v2_key(ask).is_some_and(|key| !is_clean_path(key)) => {
+            let problem = "a v2 key must begin with `/`, and have no `.`, `..` or empty segment";
+            invalid(format!("{field}, ask"), problem)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn v2_key(ask: &V2Ask) -> Option<&str> {
+    use V2Ask::{Delete, Get, GetRecursive, Put, Watch, WatchHistory, WatchRecursive};
+    match ask {
+        Put { key, .. }
+        | Get { key, .. }
+        | Delete { key, .. }
+        | GetRecursive { key }
+        | Watch { key }
+        | WatchRecursive { key }
+        | WatchHistory { key } => Some(key),
+        _ => None,
+    }
+}
+
+/// Whether a member serves `key` without redirecting to another path.
+fn is_clean_path(key: &str) -> bool {
+    let mut segments = key.split_terminator('/').skip(1);
+    key.starts_with('/') && !segments.any(|it| matches!(it, "" | "." | ".."))
 }

@@ -32,8 +32,19 @@ impl Plan {
             stored += size * u64::from(may_write(&step.op));
             largest = largest.max(size);
         }
+        let mut sent = self.setup.iter().map(|it| bytes(&it.op)).sum::<u64>();
+        for client in &self.clients {
+            let each = client.steps.iter().map(|it| bytes(&it.op) * it.calls());
+            sent += client.copies.unwrap_or(1) * each.sum::<u64>();
+        }
         let response_bytes = |step: &PlanStep| {
             let each = leaf_ops(&step.op).map(|op| match op {
+                Op::Get {
+                    count_only: true, ..
+                } => 0,
+                // An event can have the previous value too.
+                Op::Watch(_) | Op::Observe { .. } => 2 * sent,
+                Op::V2 { ask, .. } if ask.is_read() => stored,
                 Op::Get { range_end, .. } | Op::Delete { range_end, .. }
                     if !range_end.is_empty() =>
                 {
@@ -52,12 +63,9 @@ impl Plan {
                 .map(|it| it.iter().map(response_bytes).sum::<u64>())
                 .max()
         };
-        let mut sent = self.setup.iter().map(|it| bytes(&it.op)).sum::<u64>();
         let (in_setup, mut responses) = (peak(&self.setup), 0);
         for client in &self.clients {
-            let (steps, copies) = (client.steps.iter(), client.copies.unwrap_or(1));
-            sent += copies * steps.map(|it| bytes(&it.op) * it.calls()).sum::<u64>();
-            responses += copies * peak(&client.steps).unwrap_or(0);
+            responses += client.copies.unwrap_or(1) * peak(&client.steps).unwrap_or(0);
         }
         let (field, responses) = ("client, steps", responses.max(in_setup.unwrap_or(0)));
         limit(field, "the steps have", all, STEPS_BYTES_MAX)?;
@@ -124,6 +132,11 @@ mod tests {
             ),
             (put(1_000_000, ", repeat = 40"), "all repetitions together"),
             (format!("{}, {reads}", put(300_000, "")), "concurrent reads"),
+            (
+                put(1_000_000, ", repeat = 30")
+                    + &", { do = 'watch', key = 'k', for_ms = 9, concurrent = true }".repeat(9),
+                "concurrent reads",
+            ),
             (
                 format!("{{ do = 'login', user = '{long}', password = 'p' }}"),
                 "its HTTP headers",

@@ -3,13 +3,12 @@
 
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::commands::run::seeds;
+use crate::cli::commands::run::Work;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::seed_args::SeedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::scenarios::Scenario;
-use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};
-use std::sync::Arc;
+use gatehouse_sim::run::{FinishedRun, run_each};
 use std::time::Instant;
 
 /// Tries to detect `bug` with the scenarios that were written for it. It runs each scenario with all of its seeds, and
@@ -23,29 +22,25 @@ pub(super) fn search(
 ) -> BugDetectionResult {
     let start = Instant::now();
     let options = args.brief_options(Some(bug));
-    let mut work = Vec::new();
-    for scenario in scenarios
+    let showing = scenarios
         .iter()
-        .filter(|it| it.plan.is_expected_to_show(bug))
-    {
-        for seed in seeds(seed_args, scenario) {
-            work.push(RunSpec {
-                plan: Arc::clone(&scenario.plan),
-                seed,
-                options: options.clone(),
-            });
-        }
-    }
-    let mut detected = Vec::with_capacity(work.len());
+        .filter(|it| it.plan.is_expected_to_show(bug));
+    let work = Work::new(showing.map(|it| (options.clone(), it)), seed_args, false);
+    let mut detected = Vec::new();
     let mut found: Option<(FinishedRun, f64)> = None;
-    run_all(&work, args.jobs, |run| {
-        let is_detected = is_detected_by_expected_property(bug, &run);
-        detected.push(is_detected);
-        if found.is_none() && is_detected {
-            found = Some((run, start.elapsed().as_secs_f64()));
-        }
-        interrupt.flow()
-    });
+    run_each(
+        work.count,
+        |number| work.get(number).1,
+        args.jobs,
+        |run| {
+            let is_detected = is_detected_by_expected_property(bug, &run);
+            detected.push(is_detected);
+            if found.is_none() && is_detected {
+                found = Some((run, start.elapsed().as_secs_f64()));
+            }
+            interrupt.flow()
+        },
+    );
     let (found, seconds) = found.unzip();
     BugDetectionResult {
         seeds_to_find: runs_to_find(&detected),

@@ -222,10 +222,7 @@ fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, Comma
         let problem = format!(
             "no cell has the values {unused}{others}. `run` with the full name of a cell says why it cannot occur"
         );
-        if cells.is_empty() {
-            return Err(CommandError::Usage(problem));
-        }
-        let _ = writeln!(std::io::stderr(), "note: {problem}");
+        return Err(CommandError::Usage(problem));
     }
     let shard = (1..)
         .zip(cells)

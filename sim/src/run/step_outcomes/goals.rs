@@ -1,0 +1,146 @@
+//! The goals of steps without an `expect`. A mistake in such a step leaves every response correct, so only these goals
+//! show that the plan does not test what its author meant.
+
+use super::outcome::StepOutcome;
+use crate::run::recorder::RunDiagnostics;
+use gatehouse_clients::plan::{Plan, RunExpectations};
+use gatehouse_judge::Refusal;
+use gatehouse_judge::operations::is_auth_change;
+use gatehouse_judge::record::{Op, Outcome};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Notes the answers to the racing steps, and the goals that `steps` have missed apart from their `expect`.
+pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagnostics) {
+    let racing_label = |it: &StepOutcome<'_>| {
+        let label = &it.step.when.label;
+        (label.clone()).filter(|_| [&plan.race.from, &plan.race.until].contains(&label))
+    };
+    let answers = steps
+        .iter()
+        .filter_map(|it| racing_label(it).zip(it.is_allowed()));
+    notes.racing_answers.extend(answers);
+    if plan.expect.failing_steps {
+        return;
+    }
+
+    let is_login = |it: &StepOutcome<'_>| matches!(it.step.op, Op::Login { .. });
+    let clients = |is_counted: &dyn Fn(&StepOutcome<'_>) -> bool| {
+        BTreeSet::from_iter(
+            steps
+                .iter()
+                .filter(|it| is_counted(it))
+                .map(|it| it.position.0),
+        )
+    };
+    let (identified, callers) = (
+        clients(&|it| it.has_succeeded()),
+        clients(&|it| !is_login(it)),
+    );
+    // A plan with minimum counts says itself how many calls may fail.
+    let has_counts = plan.expect != RunExpectations::default();
+    let race = plan.racing_steps();
+    // For each goal, the first step that has missed it, or `None` once a step has reached it.
+    let mut goals: BTreeMap<String, Option<&StepOutcome<'_>>> = BTreeMap::new();
+    for it in steps {
+        let mut require = |goal: String, is_reached: bool| {
+            let missed = goals.entry(goal).or_insert(Some(it));
+            *missed = missed.filter(|_| !is_reached);
+        };
+        let has_worked = it.has_succeeded() || it.has_expected_failure();
+        // The denial of a user can be the purpose of a change. That of a client who never had any access is not.
+        let is_denied = it.is_allowed() == Some(false);
+        let is_judged = has_worked || is_denied && identified.contains(&it.position.0);
+        let (is_change, is_racing) = (is_auth_change(&it.step.op), racing_label(it).is_some());
+        if is_change {
+            let is_reached = is_judged || has_counts && !it.is_answered();
+            require("access was changed".to_owned(), is_reached);
+        }
+        if race
+            .as_ref()
+            .is_some_and(|race| race.change.step == it.step)
+        {
+            require("the change of the race succeeded".to_owned(), has_worked);
+        } else if is_racing {
+            let goal = "the call of the race was answered".to_owned();
+            require(goal, has_worked || it.is_answered());
+        } else if (is_change || is_login(it)) && it.step.when.expect.is_none() {
+            let goal = format!(
+                "step {} of {} succeeded",
+                it.position.1 + 1,
+                client(plan, it)
+            );
+            require(goal, has_worked || is_denied || !is_mistake(it, steps));
+        }
+        if !has_counts && (!is_login(it) || !callers.contains(&it.position.0)) {
+            let goal = format!("a call of {} succeeded", client(plan, it));
+            require(goal, has_worked || is_racing && it.is_answered());
+        }
+    }
+    // One mistake often makes a step miss several goals.
+    let mut named = BTreeSet::new();
+    for (goal, first) in goals {
+        let Some(first) = first else { continue };
+        let sentence = match named.insert(first.position) {
+            true => format!(
+                "{goal} in no run: {} {}; correct the plan, or state with `expect` what it tests",
+                first.name(plan),
+                first.result()
+            ),
+            false => format!("{goal} in no run"),
+        };
+        notes.missed_goals.insert(goal, sentence);
+    }
+    if !has_counts {
+        note_disabled_auth(plan, steps, notes);
+    }
+}
+
+/// Notes a missed goal if `steps` change access, but nothing enables authentication.
+fn note_disabled_auth(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagnostics) {
+    let mut all = plan.setup.iter().chain(steps.iter().map(|it| it.step));
+    let is_unchecked_change =
+        |it: &StepOutcome<'_>| is_auth_change(&it.step.op) && it.step.when.expect.is_none();
+    if steps.iter().any(is_unchecked_change) && !all.any(|step| step.op == Op::AuthEnable {}) {
+        let sentence =
+            "the plan changes access, but authentication is never on; add the step `auth-enable`";
+        notes
+            .missed_goals
+            .insert("auth".to_owned(), sentence.to_owned());
+    }
+}
+
+/// Whether `step` was refused, although nothing else has had its effect and no fault explains that.
+fn is_mistake(step: &StepOutcome<'_>, steps: &[StepOutcome<'_>]) -> bool {
+    let Some(Outcome::Refused { message, .. }) = step.outcome else {
+        return false;
+    };
+    let exists = matches!(
+        Refusal::from_message(message),
+        Some(Refusal::UserExists | Refusal::RoleExists)
+    );
+    let own = names(&step.step.op);
+    let is_lost_premise = |it: &StepOutcome<'_>| {
+        !it.is_answered() && names(&it.step.op).iter().any(|name| own.contains(name))
+    };
+    step.is_answered() && !exists && !steps.iter().any(is_lost_premise)
+}
+
+/// Returns the user and the role that a change of access concerns.
+fn names(op: &Op) -> Vec<&str> {
+    match op {
+        Op::GrantRole { user, role } | Op::RevokeRole { user, role } => vec![user, role],
+        Op::UserAdd { user, .. } | Op::UserDelete { user } | Op::ChangePassword { user, .. } => {
+            vec![user]
+        }
+        Op::RoleAdd { role }
+        | Op::RoleDelete { role }
+        | Op::GrantPermission { role, .. }
+        | Op::RevokePermission { role, .. } => vec![role],
+        Op::AuthEnable {} => vec!["root"],
+        _ => Vec::new(),
+    }
+}
+
+fn client(plan: &Plan, step: &StepOutcome<'_>) -> String {
+    format!("client \"{}\"", plan.clients[step.position.0].name)
+}
