@@ -1,6 +1,6 @@
 //! The space that counts towards the quota, and how much of it an operation needs.
 
-use super::command::{Caller, Op, Put, Txn, TxnOp};
+use super::command::{Op, Put, Txn, TxnOp};
 use super::{KvValueSource, State, Version, v2};
 
 /// Size that a lease counts.
@@ -15,8 +15,8 @@ pub(crate) struct Growth {
     /// Size of the new keys, values and leases. The quota must have room for them.
     pub(crate) bytes: usize,
     /// Upper bound on what the operation adds besides.
-    overhead: usize,
-    /// Number of puts that store the previous value again. Only [`State::growth_with_copies`] knows its size.
+    pub(crate) overhead: usize,
+    /// Number of puts that store the previous value again. Only [`State::copied_bytes`] knows its size.
     pub(crate) copied_values: usize,
     pub(crate) is_v2: bool,
 }
@@ -25,12 +25,6 @@ pub(crate) struct Growth {
 type CopySize<'a> = &'a dyn Fn(&Put) -> usize;
 
 impl Growth {
-    /// Returns an upper bound on the added space, if no copied value grows beyond `value_bytes_max` first.
-    pub(crate) fn bytes_max(self, value_bytes_max: usize) -> usize {
-        let copied = self.copied_values.saturating_mul(value_bytes_max);
-        copied.saturating_add(self.bytes + self.overhead)
-    }
-
     fn combine(self, other: Growth, combine: fn(usize, usize) -> usize) -> Growth {
         Growth {
             bytes: combine(self.bytes, other.bytes),
@@ -75,11 +69,13 @@ impl Growth {
     fn of_v2(write: &v2::KeyWrite) -> Option<Growth> {
         let path = write.path.as_bytes();
         // The write may create each of its directories, and a POST adds a name.
-        let nodes = 1 + path.iter().filter(|byte| **byte == b'/').count();
+        let directories = (0..path.len()).filter(|end| path[*end] == b'/');
+        let nodes = directories.chain([path.len()]);
         let is_renewal = write.refresh && write.action() != v2::V2EventAction::Create;
         (write.method != v2::V2WriteMethod::Delete && !is_renewal).then_some(Growth {
-            bytes: nodes * (path.len() + v2::NODE_BYTES) + write.value.len(),
-            overhead: 0,
+            bytes: nodes.map(|len| len + v2::NODE_BYTES).sum::<usize>() + write.value.len(),
+            // The path of a POST counts for its directory and for its key.
+            overhead: path.len() + VERSION_OVERHEAD_BYTES,
             copied_values: 0,
             is_v2: true,
         })
@@ -122,23 +118,12 @@ impl Op {
 }
 
 impl State {
-    /// Returns the growth of `op` with the values that it would store again. These count only if `caller` may make it.
-    pub(crate) fn growth_with_copies(
-        &self,
-        caller: &Caller,
-        op: &Op,
-        values: &dyn KvValueSource,
-    ) -> Option<Growth> {
-        let growth = op.growth()?;
-        if growth.copied_values == 0 || self.permit(caller, op).is_err() {
-            return Some(Growth {
-                copied_values: 0,
-                ..growth
-            });
-        }
+    /// Returns the size of the values that `op` would store again.
+    pub(crate) fn copied_bytes(&self, op: &Op, values: &dyn KvValueSource) -> usize {
         // A failed read stops the member.
-        let value_of = |put: &Put| values.value(self.kv.newest(&put.key)?.at).ok();
-        op.growth_with(&|put| value_of(put).map_or(0, |value| value.len()))
+        let len_of = |put: &Put| values.value_len(self.kv.newest(&put.key)?.at).ok();
+        let growth = op.growth_with(&|put| len_of(put).unwrap_or(0));
+        growth.map_or(0, |growth| growth.bytes) - op.added_bytes()
     }
 
     /// Whether leases and v2 keys count towards the quota.

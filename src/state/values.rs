@@ -14,6 +14,14 @@ pub trait KvValueSource {
     /// Returns an error if the store fails or lacks the record. The member must then stop.
     fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError>;
 
+    /// Returns the length of that value. A store finds it without reading a large value.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`KvValueSource::value`].
+    fn value_len(&self, at: KvRevision) -> Result<usize, KvValueReadError> {
+        self.value(at).map(|value| value.len())
+    }
+
     /// Announces that a read keeps `bytes` of keys.
     ///
     /// # Errors

@@ -226,6 +226,19 @@ impl KvValueSource for KvValueReader {
             .guard(|| Ok(record_in(&*self.stored.rows, &self.stored.blobs, at)?.value))
             .map_err(|failure| self.report_failure(at, failure))
     }
+
+    fn value_len(&self, at: KvRevision) -> Result<usize, KvValueReadError> {
+        if let Some(record) = self.buffered.get(&at) {
+            return Ok(record.value.len());
+        }
+        let len = |row: &[u8]| {
+            let (record, blob) = decode_version(row)?;
+            Ok(blob.map_or(record.value.len(), |blob| blob.len as usize))
+        };
+        self.health
+            .guard(|| with_row(&*self.stored.rows, at, len))
+            .map_err(|failure| self.report_failure(at, failure))
+    }
 }
 
 impl fmt::Debug for KvValueReader {
@@ -240,11 +253,20 @@ fn record_in(
     blobs: &BlobReader,
     at: KvRevision,
 ) -> Result<KvRecord, StorageError> {
+    with_row(table, at, |row| read_version(row, blobs))
+}
+
+/// Calls `read` with the verified row of the version at `at`, which must exist.
+fn with_row<T>(
+    table: &impl ReadableTable<(i64, i64), &'static [u8]>,
+    at: KvRevision,
+    read: impl FnOnce(&[u8]) -> Result<T, StorageError>,
+) -> Result<T, StorageError> {
     let key = (at.main, at.sub);
     let row = table
         .get(key)?
         .ok_or_else(|| StorageError::corrupt("the key version is missing from table `kv`"))?;
-    read_version(verify_checksum(KV, &key, row.value())?, blobs)
+    read(verify_checksum(KV, &key, row.value())?)
 }
 
 fn unreadable(at: KvRevision, failure: &StorageError) -> KvValueReadError {

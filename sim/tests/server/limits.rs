@@ -79,6 +79,113 @@ fn value_that_a_put_stores_again_counts_towards_the_quota() {
     );
 }
 
+fn put_op(key: &str, value_bytes: Option<usize>) -> pb::RequestOp {
+    let put = pb::PutRequest {
+        key: key.to_owned().into(),
+        value: vec![b'v'; value_bytes.unwrap_or(0)].into(),
+        ignore_value: value_bytes.is_none(),
+        ..Default::default()
+    };
+    pb::RequestOp {
+        request: Some(TxnOp::RequestPut(put)),
+    }
+}
+
+/// Sends the transactions at intervals that are shorter than a commit, and returns how many succeeded.
+async fn send_in_order(client: &TestClient, txns: Vec<pb::TxnRequest>) -> usize {
+    let calls = (1..).zip(txns).map(async |(number, txn)| {
+        sleep(Duration::from_micros(200) * number).await;
+        client.kv().txn(client.build_request(txn)).await
+    });
+    join_all(calls).await.iter().flatten().count()
+}
+
+fn txn_of(success: Vec<pb::RequestOp>) -> pb::TxnRequest {
+    pb::TxnRequest {
+        success,
+        ..Default::default()
+    }
+}
+
+#[test]
+fn copies_of_values_that_are_not_yet_applied_count_towards_the_quota() {
+    for seed in 1..=4 {
+        simulate_configured(
+            seed,
+            |config| config.quota_bytes = QUOTA,
+            |cluster| async move {
+                let root = cluster.enable_auth().await;
+                let puts = |bytes| ["a", "b", "c"].map(|key| put_op(key, bytes)).to_vec();
+                let txns = vec![txn_of(puts(Some(5_000))), txn_of(puts(None))];
+                assert_eq!(send_in_order(&root, txns).await, 1);
+                assert!(used_bytes().await < QUOTA as f64);
+            },
+        );
+    }
+}
+
+#[test]
+fn copies_that_a_pending_grant_permits_count_towards_the_quota() {
+    for seed in 1..=4 {
+        simulate_configured(
+            seed,
+            |config| config.quota_bytes = QUOTA,
+            |cluster| async move {
+                let root = cluster.enable_auth().await;
+                root.set("k", &"v".repeat(5_000)).await.unwrap();
+                let mut auth = pb::auth_client::AuthClient::new(root.channel.clone());
+                let user = pb::AuthUserAddRequest {
+                    name: "a".into(),
+                    password: "p".into(),
+                    ..Default::default()
+                };
+                auth.user_add(root.build_request(user)).await.unwrap();
+                let token = cluster.client(0).login("a", "p").await.unwrap();
+                let grant = pb::AuthUserGrantRoleRequest {
+                    user: "a".into(),
+                    role: "root".into(),
+                };
+                let client = cluster.client(0).with("token", &token);
+                let copies = send_in_order(&client, vec![txn_of(vec![put_op("k", None)]); 30]);
+                let grant = auth.user_grant_role(root.build_request(grant));
+                let (granted, stored) = futures_util::future::join(grant, copies).await;
+                granted.unwrap();
+                assert_eq!(stored, 2);
+            },
+        );
+    }
+}
+
+#[test]
+fn copies_that_are_never_made_leave_room_for_other_writes() {
+    for seed in 1..=4 {
+        simulate_configured(
+            seed,
+            |config| config.quota_bytes = QUOTA,
+            |cluster| async move {
+                let root = cluster.enable_auth().await;
+                root.set("k", &"v".repeat(4_000)).await.unwrap();
+                let token = cluster.client(0).login("root", "rootpw").await.unwrap();
+                let writer = cluster.client(0).with("token", &token);
+                writer.set("other", "").await.unwrap();
+                let unused = pb::TxnRequest {
+                    failure: vec![put_op("k", None)],
+                    ..Default::default()
+                };
+                let other = async {
+                    sleep(Duration::from_millis(150)).await;
+                    let start = tokio::time::Instant::now();
+                    writer.set("other", &"v".repeat(5_000)).await.unwrap();
+                    start.elapsed()
+                };
+                let copies = send_in_order(&root, vec![unused; 200]);
+                let (_, took) = futures_util::future::join(copies, other).await;
+                assert!(took < Duration::from_millis(90), "{took:?}");
+            },
+        );
+    }
+}
+
 #[test]
 fn write_that_raft_drops_keeps_no_space() {
     simulate_configured(
@@ -281,6 +388,33 @@ fn large_response_keeps_its_memory_until_its_client_has_read_it() {
         );
         sleep(Duration::from_secs(1)).await;
         other.read_all(21, false, None).await.unwrap();
+    });
+}
+
+#[test]
+fn transaction_that_reads_its_own_put_needs_memory_for_its_response() {
+    simulate(1, None, |cluster| async move {
+        scale_limits(DIVISOR);
+        let root = cluster.enable_auth().await;
+        let txn = |key: &'static str| {
+            let range = pb::RequestOp {
+                request: Some(TxnOp::RequestRange(pb::RangeRequest {
+                    key: key.into(),
+                    ..Default::default()
+                })),
+            };
+            root.build_request(txn_of(
+                [vec![put_op(key, Some(53_000))], vec![range; 40]].concat(),
+            ))
+        };
+        let mut grpc = tonic::client::Grpc::new(root.channel.clone());
+        grpc.ready().await.unwrap();
+        let codec = tonic_prost::ProstCodec::<_, pb::TxnResponse>::default();
+        let path = "/etcdserverpb.KV/Txn".parse().unwrap();
+        let _unread = grpc.server_streaming(txn("a"), path, codec).await.unwrap();
+        let mut other = KvClient::new(cluster.client(0).channel);
+        let refused = other.txn(txn("b")).await.map(drop).unwrap_err();
+        assert!(refused.message().contains("was applied"), "{refused}");
     });
 }
 

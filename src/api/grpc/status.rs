@@ -98,7 +98,7 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
         )),
         ApiError::AppliedResponseTooLarge => Some((
             Code::Unknown,
-            "etcdserver: the transaction was applied, but its response exceeds the limit of 2 GiB",
+            "etcdserver: the write was applied, but its response exceeds 2 GiB or the free memory for responses",
         )),
         ApiError::Learner => Some((
             Code::FailedPrecondition,

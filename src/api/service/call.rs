@@ -82,13 +82,14 @@ pub(in crate::api) struct CallContext {
     connection: ConnectionId,
     pub(super) request_bytes: usize,
     _memory: Option<Arc<dyn Send + Sync>>,
-    response_memory: OnceLock<ResponseMemory>,
+    /// The memory for the response as it was measured, and for what the response of a write has beyond that.
+    response_memory: [OnceLock<Arc<Share<Owner>>>; 2],
 }
 
 /// Keeps the memory of a large response reserved.
 #[derive(Clone)]
 pub(in crate::api) struct ResponseMemory {
-    _share: Arc<Share<Owner>>,
+    _shares: [Option<Arc<Share<Owner>>>; 2],
 }
 
 impl ResponseMemory {
@@ -113,13 +114,21 @@ impl ResponseMemory {
 impl CallContext {
     pub(super) fn keep_response_memory(&self, share: Share<Owner>) {
         // Only a lock call reads more than once, and its response is small.
-        let _ = self.response_memory.set(ResponseMemory {
-            _share: Arc::new(share),
-        });
+        if let Some(unused) = self.response_memory.iter().find(|it| it.get().is_none()) {
+            let _ = unused.set(Arc::new(share));
+        }
+    }
+
+    pub(super) fn reserved_response_bytes(&self) -> usize {
+        let shares = self.response_memory.iter().filter_map(OnceLock::get);
+        shares.map(|share| share.amount()).sum()
     }
 
     pub(in crate::api) fn response_memory(&self) -> Option<ResponseMemory> {
-        self.response_memory.get().cloned()
+        self.response_memory[0].get()?;
+        Some(ResponseMemory {
+            _shares: self.response_memory.each_ref().map(|it| it.get().cloned()),
+        })
     }
 
     /// Returns the name of the RPC, such as `Range`.
@@ -229,7 +238,7 @@ impl CallContext {
             connection: metadata.connection,
             request_bytes: metadata.request_bytes,
             _memory: metadata.memory,
-            response_memory: OnceLock::new(),
+            response_memory: Default::default(),
             user: OnceLock::new(),
             token_validity: OnceLock::new(),
             audit: audit.begin_call(rpc, metadata.origin),

@@ -98,8 +98,8 @@ pub(crate) enum ApiError {
     /// The keys and values of the response would exceed the limit for one response.
     #[error("the response is too large")]
     ResponseTooLarge,
-    /// Like [`ApiError::ResponseTooLarge`], but concurrent writes caused it, and the transaction was applied.
-    #[error("the response of an applied transaction is too large")]
+    /// The write was applied, but its response has grown beyond a limit since it was measured.
+    #[error("the response of an applied write is too large")]
     AppliedResponseTooLarge,
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]

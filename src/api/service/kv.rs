@@ -92,7 +92,7 @@ impl Api {
         let Applied::Put(prev_kv) = applied else {
             unreachable!("unexpected result for a put: {applied:?}")
         };
-        Ok(response::put_response(header, prev_kv))
+        self.reserve_applied(call, response::put_response(header, prev_kv))
     }
 
     pub(in crate::api) async fn delete_range(
@@ -110,7 +110,7 @@ impl Api {
         let Applied::DeleteRange(deleted) = applied else {
             unreachable!("unexpected result for a delete: {applied:?}")
         };
-        Ok(response::delete_range_response(header, deleted))
+        self.reserve_applied(call, response::delete_range_response(header, deleted))
     }
 
     pub(in crate::api) async fn txn(
@@ -148,7 +148,7 @@ impl Api {
         if done.lacks_reads() {
             return Err(ApiError::AppliedResponseTooLarge);
         }
-        Ok(response::txn_response(header, done))
+        self.reserve_applied(call, response::txn_response(header, done))
     }
 
     /// Compacts the key history up to a revision.

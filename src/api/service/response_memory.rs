@@ -79,6 +79,19 @@ impl Api {
         self.reserve_response(call, bytes)
     }
 
+    /// Reserves what the response of an applied write has beyond its measured size. A transaction may have read its own
+    /// puts, and the keys or the caller's permissions may have changed.
+    pub(super) fn reserve_applied<R: prost::Message>(
+        &self,
+        call: &CallContext,
+        response: R,
+    ) -> Result<R, ApiError> {
+        let unreserved = (response.encoded_len()).saturating_sub(call.reserved_response_bytes());
+        self.reserve_response(call, Some(unreserved))
+            .map_err(|_| ApiError::AppliedResponseTooLarge)?;
+        Ok(response)
+    }
+
     /// Reserves the memory of a built response that lists leases, their keys, users, roles or permissions.
     pub(super) fn reserve_list<R: prost::Message>(
         &self,

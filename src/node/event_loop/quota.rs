@@ -1,7 +1,7 @@
 //! The leader's check of the quota. Only the leader sees all writes that are on their way through the log.
 
 use super::EventLoop;
-use super::pending_growth::PendingGrowth;
+use super::pending_growth::PendingEntry;
 use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use crate::state::Growth;
 use crate::wire::entry::decode;
@@ -17,64 +17,70 @@ impl EventLoop {
     /// outcome instead: it is rejected if that is certain, and proposed again later otherwise.
     pub(super) fn reserve_space(
         &mut self,
-        mut growth: Growth,
+        growth: Growth,
         entry: &Bytes,
         index: u64,
     ) -> Option<ProposalAppendOutcome> {
         if growth.is_v2 && !self.applier.state.counts_all_data() {
             return None;
         }
-        if growth.copied_values > 0 {
-            let command = decode(entry).expect("a proposed log entry can always be decoded");
-            let view = self.view.watched().get();
-            growth = (view.state).growth_with_copies(&command.caller, &command.op, &view.values)?;
-        }
         let (meta, term) = (self.applier.state.meta(), self.raft.raft.term);
-        let needed = self.quota_used_bytes() + growth.bytes as u64;
+        (self.deferred.growth).release_applied(term, meta.applied_index);
         // A new leader does not know what the entries of earlier terms add.
         let unknown = match meta.applied_term < term {
             true => self.raft.store().entries_and_bytes().1,
             false => 0,
         };
-        let may_shrink = self.is_sweeping();
-        let pending = &mut self.deferred.growth;
-        if pending.term != term {
-            *pending = PendingGrowth {
-                term,
-                ..PendingGrowth::default()
-            };
+        let (copied, possibly_copied) = match growth.copied_values as u64 {
+            0 => (0, 0),
+            copies => {
+                let (permitted, denied) = self.copied_bytes(entry);
+                // An earlier entry may still grant the permission, or replace the values.
+                let denied = if index > meta.applied_index + 1 {
+                    denied
+                } else {
+                    0
+                };
+                let pending = self.deferred.growth.copied_bytes_max(copies);
+                (permitted, denied + pending + unknown)
+            }
+        };
+        let free = self.quota_bytes.saturating_sub(self.quota_used_bytes());
+        let (needed, pending) = (growth.bytes as u64 + copied, self.deferred.growth.bytes());
+        if needed >= free && !self.is_sweeping() && meta.applied_term == term {
+            return Some(ProposalAppendOutcome::Rejected(ProposalRejection::NoSpace));
         }
-        while let Some((_, bytes)) = pending
-            .entries
-            .pop_front_if(|(at, _)| *at <= meta.applied_index)
-        {
-            pending.bytes -= bytes;
+        // A small request can book much space by copies that it never makes, so it leaves half of the room to others.
+        let room = match copied + possibly_copied > 0 && pending > 0 {
+            true => free / 2,
+            false => free,
+        };
+        if needed + possibly_copied + pending + unknown >= room {
+            return Some(ProposalAppendOutcome::Dropped);
         }
-        if needed + pending.bytes + unknown >= self.quota_bytes {
-            let is_certain = needed >= self.quota_bytes && !may_shrink && meta.applied_term == term;
-            return Some(match is_certain {
-                true => ProposalAppendOutcome::Rejected(ProposalRejection::NoSpace),
-                false => ProposalAppendOutcome::Dropped,
-            });
-        }
-        if pending.entries.is_empty() {
-            pending.largest = 0;
-        }
-        let bytes = growth.bytes_max(pending.largest) as u64;
-        pending.largest = pending.largest.max(entry.len());
-        pending.entries.push_back((index, bytes));
-        pending.bytes += bytes;
+        self.deferred.growth.push(PendingEntry {
+            index,
+            bytes_max: needed + possibly_copied + growth.overhead as u64,
+            len: entry.len() as u64,
+        });
         None
+    }
+
+    /// Returns the size of the values that `entry` would copy now: as the first number if its caller is permitted, and
+    /// otherwise as the second.
+    fn copied_bytes(&self, entry: &Bytes) -> (u64, u64) {
+        let command = decode(entry).expect("a proposed log entry can always be decoded");
+        let view = self.view.watched().get();
+        let bytes = view.state.copied_bytes(&command.op, &view.values) as u64;
+        match view.state.permit(&command.caller, &command.op) {
+            Ok(()) => (bytes, 0),
+            Err(_) => (0, bytes),
+        }
     }
 
     /// Releases the space of the entries that raft has dropped instead of appending them.
     pub(super) fn release_dropped_space(&mut self) {
-        let (last, pending) = (
-            self.raft.raft.raft_log.last_index(),
-            &mut self.deferred.growth,
-        );
-        while let Some((_, bytes)) = pending.entries.pop_back_if(|(at, _)| *at > last) {
-            pending.bytes -= bytes;
-        }
+        let last = self.raft.raft.raft_log.last_index();
+        self.deferred.growth.release_after(last);
     }
 }

@@ -187,6 +187,9 @@ fn corrupt_blob_and_missing_blob_file_are_both_detected() {
     apply(&storage, &[write], 1);
     sync(&storage);
     files.blobs.write(12, &[6]).unwrap();
+    // The length is in the row, so finding it does not read the blob.
+    let len = storage.reader().unwrap().value_len(at(2)).unwrap();
+    assert_eq!(len, large_bytes());
     let error = storage.reader().unwrap().value(at(2)).unwrap_err();
     let reported = storage.take_failure();
     assert!(matches!(reported, Some(StorageError::Corrupt { .. })));

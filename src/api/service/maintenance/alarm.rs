@@ -120,9 +120,13 @@ impl Api {
         for _ in 0..ALARM_ATTEMPTS_MAX {
             let state = self.swept_state(deadline).await?;
             let view = self.node.view();
-            let growth = view.state.growth_with_copies(caller, op, &view.values);
+            // A caller without the permission learns nothing about the size of values.
+            let copied = match view.state.permit(caller, op) {
+                Ok(()) => view.state.copied_bytes(op, &view.values),
+                Err(_) => 0,
+            };
             drop(view);
-            if !growth.is_some_and(|growth| self.reaches_quota_with(growth.bytes)) {
+            if op.growth().is_none() || !self.reaches_quota_with(op.added_bytes() + copied) {
                 return Ok(());
             }
             if member_has_alarm(&state, id, Alarm::NoSpace) || state.permit(caller, op).is_err() {
