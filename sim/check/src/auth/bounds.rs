@@ -1,11 +1,18 @@
 //! Bounds the moments at which a condition holds, from the intervals of the writes alone and without a search.
 
 use super::periods::{Moments, Periods};
-use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{Condition, Interval, NEVER};
 use gatehouse_judge::text::Text;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+
+/// The time at which a change with an unknown outcome may take effect.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum UnknownChanges {
+    AtAnyTime,
+    /// Never after an opposite change that was sent later and acknowledged.
+    InOrder,
+}
 
 /// Number of periods that take about as long to list as one call takes to look up.
 const PERIODS_PER_LOOKUP: usize = 16;

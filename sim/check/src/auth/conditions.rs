@@ -1,10 +1,9 @@
 //! Expresses the validity of a credential and the possession of a permission as conditions on variables.
 
-use super::bounds::ValueBounds;
+use super::bounds::{UnknownChanges, ValueBounds};
 use super::call::{AuthOperation, Caller, Credentials, Grantee, Permission, Phase};
 use super::effects::{Assignment, Variable, effects, set, unset};
 use super::model::{Auth, Level};
-use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{Condition, History, Variables};
 use gatehouse_judge::text::Text;
 use std::collections::{BTreeMap, BTreeSet};

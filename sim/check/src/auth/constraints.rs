@@ -1,12 +1,11 @@
 //! Translates a history of the model `auth` into the input of the search.
 
-use super::bounds::{Bounds, ValueBounds};
+use super::bounds::{Bounds, UnknownChanges, ValueBounds};
 use super::call::{AuthOperation, AuthResponse, Phase};
 use super::conditions::{AccessClass, Conditions, permitted};
 use super::effects::{Assignment, Variable, current_value, set};
 use super::model::{Auth, AuthCallEffects, Level};
 use super::periods::Periods;
-use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{
     BUDGET, Condition, Constraint, ConstraintOutcome, History, Interval, NEVER, RecordedCall,
     search_constraints,

@@ -1,5 +1,6 @@
 //! Finds the changes and the nodes that a history does not test, because no call shows that access ended, or ended in time.
 
+use super::bounds::UnknownChanges;
 use super::call::{AuthOperation, Grantee};
 use super::conditions::Conditions;
 use super::delays::{ChangeDelay, ChangeKind, Delays};
@@ -7,7 +8,6 @@ use super::ineffective::IneffectiveRevocations;
 use super::model::{Auth, AuthCallEffects, Level};
 use super::periods::Moments;
 use super::recording::Recording;
-use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{
     Interval, NO_RESPONSES, RecordedCall, describe_call, undecided,
 };

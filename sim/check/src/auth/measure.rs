@@ -1,13 +1,12 @@
 //! Measures how long after each change calls still got the old decision. A call counts only if every order of the
 //! changes requires the same decision during the whole call, so the result needs no search.
 
-use super::bounds::Bounds;
+use super::bounds::{Bounds, UnknownChanges};
 use super::call::{AuthResponse, Caller};
 use super::conditions::Conditions;
 use super::delays::{ChangeDelay, ChangeKind, DelayRange, Delays};
 use super::model::{Auth, AuthCallEffects, Level};
 use super::recording::Recording;
-use super::strict::UnknownChanges;
 use gatehouse_judge::linearizability::{RecordedCall, describe_call};
 use std::collections::{BTreeMap, BTreeSet};
 

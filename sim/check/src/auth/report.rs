@@ -1,5 +1,6 @@
 //! Checks a recording, and collects its violations, counts, warnings and delays.
 
+use super::bounds::UnknownChanges;
 use super::coverage::{self, CallCounts, Doubt};
 use super::delays::{Delays, seconds};
 use super::evidence::{gap_warning, require_ended_access};
@@ -7,7 +8,7 @@ use super::measure::measure;
 use super::model::{Auth, Level};
 use super::race::{Race, RaceKind};
 use super::recording::Recording;
-use super::strict::{StrictOutcome, UnknownChanges, check_strictly, is_unknown_change};
+use super::strict::{StrictOutcome, check_strictly, is_unknown_change};
 use super::violations;
 use gatehouse_judge::linearizability::{
     CallSpan, NO_RESPONSES, OVER_BUDGET, describe_call, undecided, violation_of_calls,

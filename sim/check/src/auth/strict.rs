@@ -1,6 +1,7 @@
 //! Rounded times and changes that timed out stand for many histories. A violation must show in the reading that gives the
 //! calls the most freedom, and `ok` must hold in the reading that gives them the least.
 
+use super::bounds::UnknownChanges;
 use super::call::Phase;
 use super::constraints::Problem;
 use super::effects::Variable;
@@ -18,14 +19,6 @@ pub(super) enum StrictOutcome {
     /// These calls conflict in this reading.
     Doubtful(BTreeSet<usize>),
     OverBudget,
-}
-
-/// The time at which a change with an unknown outcome may take effect.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum UnknownChanges {
-    AtAnyTime,
-    /// Never after an opposite change that was sent later and acknowledged.
-    InOrder,
 }
 
 pub(super) fn is_unknown_change(call: &RecordedCall<Auth>) -> bool {

@@ -1,8 +1,8 @@
 //! A Jepsen event, in the form common to EDN and log input.
 
 use super::edn::{EdnValue, EdnValueWithOffset};
+use super::outcome_fields::is_success;
 use super::parse_error::JepsenParseError;
-use super::rows::is_success;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 

@@ -30,6 +30,7 @@ mod lines;
 mod multi_register;
 mod mutex;
 mod options;
+mod outcome_fields;
 mod parse_error;
 mod register;
 mod rows;

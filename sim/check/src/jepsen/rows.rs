@@ -5,6 +5,7 @@ use super::event::{
     JepsenEvent, JepsenEventType, as_denial, as_likely_denial, boolean, error_code, field_name,
     is_never, name, optional_name,
 };
+use super::outcome_fields::{HTTP_SUCCESSES, is_one_of, is_outcome, is_success};
 use super::parse_error::JepsenParseError;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,9 +32,6 @@ const ARGUMENTS: [&str; 13] = [
 /// The calls that report their outcome in the field `allowed`.
 const DECISIONS: [&str; 4] = ["login", "read", "write", "ask"];
 
-/// Endings of the names under which other logs record an outcome. `lowed` also matches misspellings.
-const OUTCOME_NAMES: &str = "status code result outcome decision verdict response error exception success failed allow lowed denied granted permitted authorized";
-
 /// The ways in which databases, spreadsheets and programming languages export a missing value.
 const EMPTY_CELLS: [&str; 14] = [
     "null",
@@ -55,19 +53,6 @@ const EMPTY_CELLS: [&str; 14] = [
 /// The values of an error or a status that report no failure.
 const NO_ERROR: [&str; 9] = [
     "", "-", "<nil>", "nil", "null", "none", "ok", "success", "allowed",
-];
-
-const HTTP_SUCCESSES: [&str; 3] = ["200", "201", "204"];
-
-/// Words that report a success, as the value of a status or as the name of a flag.
-const SUCCESS_WORDS: [&str; 7] = [
-    "ok",
-    "success",
-    "allow",
-    "allowed",
-    "granted",
-    "permitted",
-    "authorized",
 ];
 
 type Fields<'t> = BTreeMap<&'static str, EdnValueWithOffset<'t>>;
@@ -199,15 +184,6 @@ fn fields<'t>(
     Ok((fields, unread_outcome, reports_success))
 }
 
-/// Whether the unknown field `name` says that its call succeeded.
-pub(super) fn is_success(name: &str, value: &EdnValueWithOffset<'_>) -> bool {
-    let name = name.to_lowercase();
-    let last_word = name.rsplit(['-', '_']).next().unwrap_or_default();
-    let is_word = is_one_of(value, &HTTP_SUCCESSES) || is_one_of(value, &SUCCESS_WORDS);
-    is_outcome(&name) && is_word
-        || SUCCESS_WORDS.contains(&last_word) && is_one_of(value, &["true"])
-}
-
 pub(super) fn looks_empty(cell: &str) -> bool {
     EMPTY_CELLS.iter().any(|it| cell.eq_ignore_ascii_case(it))
 }
@@ -228,12 +204,4 @@ fn is_no_error(error: &EdnValueWithOffset<'_>, is_allowed: bool) -> bool {
         }
         _ => is_one_of(error, &NO_ERROR) || is_one_of(error, &["false", "0"]),
     }
-}
-
-fn is_outcome(name: &str) -> bool {
-    name == "ok" || name.starts_with("err") || OUTCOME_NAMES.split(' ').any(|it| name.ends_with(it))
-}
-
-fn is_one_of(value: &EdnValueWithOffset<'_>, words: &[&str]) -> bool {
-    words.contains(&value.canonical().to_lowercase().trim_matches(['"', ':']))
 }
