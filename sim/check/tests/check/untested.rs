@@ -134,6 +134,19 @@ fn failed_call_with_a_sign_of_success_is_undecided() {
         ("", ":value 7 :end nil", 5),
         ("", ":value 7 :allowed false :end 40.002", 5),
         ("", ":status 200 :error slow :end 40.002", 5),
+        ("", ":status 202 :error slow :end 40.002", 5),
+        ("", ":status 206 :error slow :end 40.002", 5),
+        ("", r#":status "200 OK" :error slow :end 40.002"#, 5),
+        (
+            "",
+            r#":status "HTTP/1.1 200 OK" :error slow :end 40.002"#,
+            5,
+        ),
+        (
+            "",
+            r#":status "504 after 200 ms" :error slow :end 40.002"#,
+            0,
+        ),
         ("", ":is_success true :type fail :error slow :end 40.002", 5),
         (write, ":value 0 :error slow :end 40.002", 5),
         ("", ":value 0 :error slow :end 40.002", 0),
@@ -163,6 +176,15 @@ fn failed_call_with_a_sign_of_success_is_undecided() {
             5,
             "did not succeed despite",
         );
+    }
+}
+
+#[test]
+fn failed_event_with_a_value_is_undecided() {
+    for outcome in ["allowed false", "error denied", "type fail error closed"] {
+        let event = |value| format!("event user a resource k value {value} {outcome}");
+        assert_after_evidence(&event("7"), "", 5, "did not succeed despite");
+        assert_after_evidence(&event("nil"), "", 0, OK);
     }
 }
 

@@ -326,7 +326,7 @@ fn contradicts_its_failure(
     };
     // Many APIs send a denial in the body of a successful response.
     let is_denied = is_allowed == Some(false) || event.error_code.and_then(as_denial).is_some();
-    let is_delivery = event.f == "event" && is_row && event.stage == JepsenEventType::Info;
+    let is_delivery = event.f == "event" && is_row;
     let value = arguments.and_then(|mut it| it.value());
     let has_value = value.is_some_and(|it| {
         it.as_str() != "nil" && (written.contains(&it) || !ZERO_VALUES.contains(&it.as_str()))
