@@ -3,12 +3,13 @@
 use super::call::{AuthOperation, AuthResponse, Caller, Grantee};
 use super::effects::flag_change;
 use super::model::{Auth, AuthCallEffects};
+use super::recording::Recording;
 use gatehouse_judge::linearizability::{
     History, NO_RESPONSES, RecordedCall, describe_call, undecided,
 };
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 /// Numbers of calls by outcome. Each call is counted once.
@@ -70,7 +71,8 @@ pub(super) fn unknown_changes_warning(model: &Auth, history: &History<Auth>) -> 
 }
 
 /// Returns the signs that a change or a node was recorded wrongly, or never worked.
-pub(super) fn doubts(model: &Auth, history: &History<Auth>) -> Vec<Doubt> {
+pub(super) fn doubts(model: &Auth, recording: &Recording) -> Vec<Doubt> {
+    let history = &recording.history;
     let answered = history.calls.iter().filter(|it| it.answer().is_some());
     let accesses = answered.clone().filter(|it| it.call.operation.is_access());
     let nodes = BTreeSet::from_iter(accesses.map(|it| &it.call.node));
@@ -118,12 +120,56 @@ pub(super) fn doubts(model: &Auth, history: &History<Auth>) -> Vec<Doubt> {
         ),
         (unanswered, retry),
         (failed, retry),
+        (
+            uses_after_expiry(model, recording),
+            "give each login its own token label",
+        ),
     ];
     Vec::from_iter(
         doubts
             .into_iter()
             .filter_map(|(cause, advice)| Some(Doubt::new(cause?, advice))),
     )
+}
+
+/// Describes the calls that were allowed more than a `ttl` after the first use of their token, and before another login
+/// reused its label. The model has one lifetime for each label, so it cannot judge them.
+fn uses_after_expiry(model: &Auth, recording: &Recording) -> Option<String> {
+    let Recording { history, times, .. } = recording;
+    let mut logins: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for call in &history.calls {
+        if let AuthOperation::Login { ttl: Some(ttl), .. } = call.call.operation
+            && let Some((token, _)) = call.issued_token()
+        {
+            logins.entry(token).or_default().push((call.sent, ttl));
+        }
+    }
+    // Returns the request and the `ttl` of the last login before an allowed call, if another login follows.
+    let login_of = |call: &RecordedCall<Auth>| {
+        let AuthOperation::Access(Caller::Token(token), ..) = &call.call.operation else {
+            return None;
+        };
+        let logins = logins.get(token)?;
+        let next = logins.partition_point(|(sent, _)| *sent < call.interval().returned);
+        let is_allowed = call.answer()?.is_allowed();
+        (is_allowed && (1..logins.len()).contains(&next)).then(|| logins[next - 1])
+    };
+    let mut first_uses = BTreeMap::new();
+    for call in &history.calls {
+        if let Some(login) = login_of(call) {
+            let end = times[call.interval().returned];
+            let first = first_uses.entry(login).or_insert(end);
+            *first = end.min(*first);
+        }
+    }
+    let bound = model.level.bound().unwrap_or_default();
+    let what = "calls with a token that may have expired before its label was reused";
+    summary(model, history, what, |call| {
+        login_of(call).is_some_and(|login @ (_, ttl)| {
+            let start = times[call.sent] + recording.reading.errors()[1];
+            start.saturating_sub(first_uses[&login]) > ttl.saturating_add(bound)
+        })
+    })
 }
 
 /// Describes the calls that remove something which no call of the history creates or uses.

@@ -99,7 +99,7 @@ impl AuthCheck {
         let history = &self.recording.history;
         let mut warnings = self.notes.warnings.clone();
         warnings.extend(coverage::unknown_changes_warning(&self.model, history));
-        let doubts = coverage::doubts(&self.model, history);
+        let doubts = coverage::doubts(&self.model, &self.recording);
         let races = violations::find(&self.recording, &self.model);
         let found = races.iter().flat_map(|races| races.by_kind.values());
         let delays = measure(&self.recording);

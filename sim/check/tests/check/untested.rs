@@ -127,6 +127,20 @@ fn token_of_a_login_that_timed_out_expires_after_its_first_use() {
 }
 
 #[test]
+fn reused_label_does_not_hide_a_token_that_outlived_its_ttl() {
+    let (login, ask) = ("login user a token t ttl 1.5", "ask token t node east");
+    for outcome in ["", " error timeout"] {
+        let calls = |uses| {
+            let asks = format!("{ask}; ").repeat(uses);
+            format!("grant user a; {login} error timeout; {asks}{login}{outcome}; {ask}")
+        };
+        assert_after_evidence(&calls(2), "", 0, OK);
+        assert_after_evidence(&calls(3), "", 5, "before its label was reused");
+        assert_after_evidence(&calls(3), " --max-staleness=1s", 0, OK);
+    }
+}
+
+#[test]
 fn failed_call_with_a_sign_of_success_is_undecided() {
     let write = r#"{:f write :user w :resource k :value 0 :error timeout :start 0.501 :end 0.502}"#;
     for (setup, fields, code) in [
