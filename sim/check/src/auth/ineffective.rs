@@ -1,7 +1,7 @@
 //! Finds a revocation that was probably meant for another grant than the one that it names.
 //!
 //! Clean-ups, retries and random workloads also revoke what is not granted. Such a revocation is therefore suspect only if
-//! its grant never returns, and the access that it names goes on through a grant that no call of the history removes.
+//! its grant never returns, and the access that it names goes on through a grant that is not removed before its last use.
 
 use super::conditions::{AccessClass, Conditions, Paths};
 use super::effects::flag_change;
@@ -47,18 +47,29 @@ impl<'h> IneffectiveRevocations<'h> {
         conditions: &Conditions<'h>,
     ) -> Option<[&'h Call; 2]> {
         self.by_flag.first_key_value()?;
-        let (sent, returned) = (NEVER, NEVER);
-        let permanent = paths.allowing.iter().filter_map(|path| {
-            let possible = conditions.bounds.of(path, 0).possible;
+        let ids = class.groups.iter().flat_map(|it| it.by_caller.values());
+        let calls = ids.flatten().map(|id| &self.calls[*id]);
+        let allowed = calls.filter(|it| it.answer().is_some() && it.may_succeed());
+        let last_request = allowed.clone().map(|it| it.sent).max()?;
+        let possible = paths
+            .allowing
+            .iter()
+            .map(|it| conditions.bounds.of(it, 0).possible);
+        // A stale decision can allow calls after the last path is gone.
+        let end = possible
+            .clone()
+            .filter_map(|it| it.last_until(last_request))
+            .max()?;
+        let permanent = possible.filter_map(|possible| {
+            let (sent, returned) = (end, end);
             let since = possible.covers_since(Interval { sent, returned })?;
             let earlier = since.checked_sub(1).and_then(|it| possible.last_until(it));
             earlier.is_none().then_some(since)
         });
         let since = permanent.min()?;
-        let ids = class.groups.iter().flat_map(|it| it.by_caller.values());
-        let calls = ids.flatten().map(|id| &self.calls[*id]);
-        let allowed = calls.filter(|it| it.answer().is_some() && it.may_succeed());
-        let last = allowed.max_by_key(|it| it.sent)?;
+        let last = allowed
+            .filter(|it| it.sent <= end)
+            .max_by_key(|it| it.sent)?;
         let mut stack = Vec::from_iter(&paths.allowing);
         while let Some(condition) = stack.pop() {
             match condition {

@@ -222,7 +222,19 @@ fn revocation_that_removes_nothing_while_its_access_goes_on_is_undecided() {
             0,
             OK,
         ),
-        (format!("{role}; revoke user a; {taken}"), 0, OK),
+        (format!("{role}; revoke user a; {taken}"), 5, cause),
+        (
+            format!("{role}; {ALLOWED}; revoke user a; take-role user a role r; {DENIED}"),
+            0,
+            OK,
+        ),
+        (
+            format!(
+                "grant user a; {role}; {ALLOWED}; revoke user a; {ALLOWED}; take-role user a role r; {DENIED}"
+            ),
+            0,
+            OK,
+        ),
         (
             format!("{role}; revoke user a; {ALLOWED}; grant user a"),
             0,
@@ -230,6 +242,17 @@ fn revocation_that_removes_nothing_while_its_access_goes_on_is_undecided() {
         ),
     ] {
         assert_after_evidence(&calls, "", code, expected);
+    }
+}
+
+#[test]
+fn teardown_does_not_hide_a_revocation_that_removed_nothing() {
+    let missed =
+        format!("grant role r; give-role user a role r; {ALLOWED}; revoke user a; {ALLOWED}");
+    for (late, flags) in [(0, ""), (1, " --max-staleness=2s")] {
+        let late = format!("{ALLOWED}; ").repeat(late);
+        let calls = format!("{missed}; take-role user a role r; {late}{DENIED}");
+        assert_after_evidence(&calls, flags, 5, "a revocation removed nothing");
     }
 }
 
