@@ -239,7 +239,8 @@ impl<'h> Evidence<'h> {
         }
     }
 
-    /// Requires a write after the last event that one caller received before, or despite, each loss of access.
+    /// Requires a write after the last event that one caller received before, or despite, each loss of access. The stream
+    /// gets twice the time of its slowest delivery for each write.
     fn add_streams(&mut self, permission: &Moments, credential: &Moments, ids: &[usize]) {
         let calls = ids.iter().map(|id| &self.recording.history.calls[*id]);
         let mut last_events = BTreeMap::new();
@@ -249,25 +250,43 @@ impl<'h> Evidence<'h> {
             if let Some(since) =
                 since.filter(|it| self.change_before(*it).is_some_and(|it| !is_expiry(it)))
             {
-                let last = last_events
+                let (last, slowest) = last_events
                     .entry((&event.call.node, since))
-                    .or_insert(event);
+                    .or_insert((event, None));
+                *slowest = self
+                    .elapsed(event.sent, event.interval().returned)
+                    .max(*slowest);
                 *last = std::cmp::max_by_key(*last, event, |it| it.sent);
             }
         }
-        for ((node, since), event) in last_events {
+        for ((node, since), (event, slowest)) in last_events {
             let access = Moments::Intersection([permission.clone(), credential.clone()].into());
             let writes = event.revealed().and_then(|(it, _)| self.writes.get(it));
             let writes = writes.map_or(&[][..], Vec::as_slice);
             // An event begins with the write of its value.
             let next = writes.partition_point(|it| it.sent < since || it.sent <= event.sent);
-            let is_shown = writes
-                .get(next)
-                .map(|it| it.interval())
-                .is_some_and(|write| {
-                    access.last_until(write.returned) < Some(since)
-                        && self.is_in_time(since, write.returned)
-                });
+            let could_arrive = |write: Interval, by| {
+                self.elapsed(write.returned, by) >= slowest.map(|it| it.saturating_mul(2))
+            };
+            // A stream that had already stopped delivering says nothing about the change.
+            let missed =
+                writes.get(writes.partition_point(|it| it.sent < event.interval().returned));
+            let had_stopped =
+                missed
+                    .zip(self.change_before(since))
+                    .is_some_and(|(write, change)| {
+                        write.interval().precedes(change.interval())
+                            && could_arrive(write.interval(), change.sent)
+                    });
+            let is_shown = !had_stopped
+                && writes
+                    .get(next)
+                    .map(|it| it.interval())
+                    .is_some_and(|write| {
+                        access.last_until(write.returned) < Some(since)
+                            && self.is_in_time(since, write.returned)
+                            && could_arrive(write, self.recording.times.len().saturating_sub(1))
+                    });
             self.need(Witness::Write, event, since);
             if is_shown {
                 self.show(Witness::Write, node, since);
@@ -301,6 +320,12 @@ impl<'h> Evidence<'h> {
             let elapsed = recording.times[event].saturating_sub(recording.times[since - 1] + shift);
             elapsed + recording.reading.errors()[1] <= deadline
         })
+    }
+
+    /// Returns the time between two events, if the history has times.
+    fn elapsed(&self, from: usize, to: usize) -> Option<Duration> {
+        let times = &self.recording.times;
+        Some(times.get(to)?.saturating_sub(*times.get(from)?))
     }
 
     /// Returns the change that had just ended at the moment `since`, unless that is after the history.
@@ -415,7 +440,7 @@ impl<'h> Evidence<'h> {
             let (what, remedy) = match witness {
                 Witness::Write => (
                     "a write that is not delivered, unlike",
-                    "keep writing to the resource until a value is not delivered",
+                    "keep recording for twice the slowest delivery, with a stream that still worked at the change, and keep writing to the resource until a value is not delivered",
                 ),
                 Witness::Denial if allowed.call.operation.is_event() => (
                     "a later denial of the stream of",

@@ -307,7 +307,7 @@ fn stream_needs_a_write_that_it_does_not_deliver_and_a_denial_at_its_node() {
         let text = "{:f grant :user w :action write :resource k :start 0.501 :end 0.502}\n"
             .to_owned()
             + &history(&format!(
-                "{SETUP}; {first}; {}{node}; revoke user a; {DENIED}; {calls}",
+                "{SETUP}; {first}; {}{node}; revoke user a; {DENIED}; {calls}; {pause}grant user c",
                 event(1)
             ));
         check(
@@ -316,6 +316,30 @@ fn stream_needs_a_write_that_it_does_not_deliver_and_a_denial_at_its_node() {
             code,
             expected,
         );
+    }
+}
+
+#[test]
+fn undelivered_write_is_evidence_only_if_the_stream_could_have_delivered_it() {
+    let write = |value| format!("write user w resource k value {value}");
+    let pause = |seconds| "; grant user c".repeat(seconds);
+    let missed = |seconds| format!("; {}{}", write(2), pause(seconds));
+    // The delivery takes a second.
+    for (before, after, code, expected) in [
+        (pause(3), pause(3), 0, OK),
+        (missed(0), pause(3), 0, OK),
+        (missed(3), pause(3), 5, "a write that is not delivered"),
+        (pause(3), pause(1), 5, "a write that is not delivered"),
+    ] {
+        let calls = format!(
+            "grant user s; {}; event user s resource k value 1{before}; revoke user s; {}{after}",
+            write(1),
+            write(3)
+        );
+        let text = "{:f grant :user w :action write :resource k :start 0.501 :end 0.502}\n"
+            .to_owned()
+            + &history(&format!("{SETUP}; revoke user a; {DENIED}; {calls}"));
+        check(&[("h", text.as_bytes())], "check h", code, expected);
     }
 }
 
