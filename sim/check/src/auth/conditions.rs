@@ -4,7 +4,7 @@ use super::bounds::{UnknownChanges, ValueBounds};
 use super::call::{AuthOperation, Caller, Credentials, Grantee, Permission, Phase};
 use super::effects::{Assignment, Variable, effects, set, unset};
 use super::model::{Auth, Level};
-use gatehouse_judge::linearizability::{Condition, History, Variables};
+use gatehouse_judge::linearizability::{Condition, History, Interval, RecordedCall, Variables};
 use gatehouse_judge::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +101,6 @@ impl<'h> Conditions<'h> {
             chains_user: None,
             links: 0,
         };
-        let mut by_variable: BTreeMap<usize, Vec<_>> = BTreeMap::new();
         for (call, effect) in history.calls.iter().zip(effects(model, history)) {
             match &call.call.operation {
                 AuthOperation::Grant(grantee, rule) => {
@@ -116,20 +115,34 @@ impl<'h> Conditions<'h> {
                 }
                 _ => {}
             }
-            let numbered = effect.into_iter().map(|(variable, value)| {
-                let number = new.variables.number(variable);
-                if !call.call.operation.is_access() {
-                    let writes = by_variable.entry(number).or_default();
-                    writes.push((call.interval(), value.clone()));
-                }
-                (number, value)
-            });
+            let numbered = effect
+                .into_iter()
+                .map(|(variable, value)| (new.variables.number(variable), value));
             new.writes.push(numbered.collect());
         }
-        for (variable, writes) in by_variable {
-            new.bounds.add(variable, writes, unknown);
-        }
+        new.bounds = new.bounds_with(RecordedCall::interval, unknown);
         new
+    }
+
+    /// Returns the bounds of the variables if each change takes effect within its `interval`.
+    pub(super) fn bounds_with(
+        &self,
+        interval: impl Fn(&RecordedCall<Auth>) -> Interval,
+        unknown: UnknownChanges,
+    ) -> ValueBounds {
+        let mut by_variable: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+        let calls = self.history.calls.iter().zip(&self.writes);
+        for (call, effect) in calls.filter(|(call, _)| !call.call.operation.is_access()) {
+            for (variable, value) in effect {
+                let writes = by_variable.entry(*variable).or_default();
+                writes.push((interval(call), value.clone()));
+            }
+        }
+        let mut bounds = ValueBounds::default();
+        for (variable, writes) in by_variable {
+            bounds.add(variable, writes, unknown);
+        }
+        bounds
     }
 
     /// Returns the accesses that have a response or may have an effect. The classes of one user are adjacent.

@@ -1,13 +1,15 @@
 //! Finds the changes and the nodes that a history does not test, because no call shows that access ended, or ended in time.
 
 use super::bounds::UnknownChanges;
-use super::call::{AuthOperation, Grantee};
+use super::call::AuthOperation;
 use super::conditions::Conditions;
 use super::delays::{ChangeDelay, ChangeKind, Delays};
 use super::ineffective::IneffectiveRevocations;
 use super::model::{Auth, AuthCallEffects, Level};
 use super::periods::Moments;
 use super::recording::Recording;
+use super::subject::{Subject, subject};
+use super::unconfirmed::UnconfirmedRemovals;
 use gatehouse_judge::linearizability::{
     Interval, NO_RESPONSES, RecordedCall, describe_call, undecided,
 };
@@ -23,10 +25,6 @@ const NODES_MAX: usize = 8;
 const PROMPT_DENIAL: Duration = Duration::from_millis(250);
 
 type Call = RecordedCall<Auth>;
-
-/// The kind of a change, and the user or role that it names. A system may apply each kind in its own way and cache each
-/// user separately, so only the repetitions of one subject share their evidence.
-type Subject = (&'static str, Grantee);
 
 /// The call that shows the end of an access.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,18 +75,23 @@ pub(super) fn require_ended_access(
     let mut evidence = Evidence::new(recording, &model, bound);
     let classes = conditions.access_classes();
     let ineffective = IneffectiveRevocations::new(history, &mut conditions);
+    let mut unconfirmed = UnconfirmedRemovals::new(&model, history, &conditions);
     for class in &classes {
         let paths = conditions.paths(class)?;
         evidence.ineffective = evidence
             .ineffective
             .or_else(|| ineffective.find(class, &paths, &conditions));
+        let is_permitted = paths.condition();
+        let ids = class.groups.iter().flat_map(|it| it.by_caller.values());
+        unconfirmed.add(&conditions, &is_permitted, ids.flatten());
         let permission = conditions
             .bounds
-            .of(&paths.condition(), class.count_calls())
+            .of(&is_permitted, class.count_calls())
             .possible;
         for group in &class.groups {
             let callers = Vec::from_iter(group.by_caller.iter().map(|(caller, ids)| {
                 let is_valid = conditions.is_valid(caller);
+                unconfirmed.add(&conditions, &is_valid, ids.iter());
                 (
                     conditions.bounds.of(&is_valid, ids.len()).possible,
                     &ids[..],
@@ -111,13 +114,15 @@ pub(super) fn require_ended_access(
     }
     for (credentials, ids) in logins {
         let is_accepted = conditions.accepts(credentials);
+        unconfirmed.add(&conditions, &is_accepted, ids.iter());
         let permission = conditions.bounds.of(&is_accepted, ids.len()).possible;
         evidence.add(&permission, &[(Moments::all(), &ids)]);
     }
     let describe = |call: &Call| describe_call(&model, history, call);
     let verdict = evidence
         .verdict(describe)
-        .or_else(|| evidence.unmatched_verdict(&conditions, describe));
+        .or_else(|| evidence.unmatched_verdict(&conditions, describe))
+        .or_else(|| Some(evidence.unconfirmed_verdict(unconfirmed.found?, describe)));
     if verdict.is_none() {
         warnings.extend(evidence.unanswered_warning(describe));
     }
@@ -387,6 +392,23 @@ impl<'h> Evidence<'h> {
         )
     }
 
+    fn unconfirmed_verdict(
+        &self,
+        (allowed, removal): (&Call, Option<&Call>),
+        describe: impl Fn(&Call) -> String,
+    ) -> Verdict {
+        let mut explanation = vec![describe(allowed)];
+        explanation.extend(removal.map(|it| format!("  after {}", describe(it))));
+        explanation.push(
+            "repeat the change until it is acknowledged, and then the call until it is denied"
+                .to_owned(),
+        );
+        self.untested(
+            "access went on after a change that only timed out",
+            explanation,
+        )
+    }
+
     /// Returns `undecided` if a revocation or a deny rule missed the access that it was meant to end.
     fn unmatched_verdict(
         &self,
@@ -475,26 +497,6 @@ impl<'h> Evidence<'h> {
 
 fn is_allowed(call: &Call) -> bool {
     call.answer().is_some() && call.may_succeed()
-}
-
-/// Returns `None` for an expiry.
-fn subject(model: &Auth, change: &Call) -> Option<Subject> {
-    let user = |name: &Text| Grantee::User(name.clone());
-    Some(match &change.call.operation {
-        AuthOperation::Grant(to, _) => ("deny rule", to.clone()),
-        AuthOperation::Revoke(from, _) => ("revoke", from.clone()),
-        // A role can bring a deny rule.
-        AuthOperation::GiveRole { member, .. } => ("give-role", member.clone()),
-        AuthOperation::TakeRole { member, .. } => ("take-role", member.clone()),
-        AuthOperation::Delete(grantee) => ("delete", grantee.clone()),
-        AuthOperation::CreateUser(new) | AuthOperation::SetPassword(new) => {
-            ("set-password", user(&new.user))
-        }
-        AuthOperation::Logout(token) => ("logout", user(&model.logins.get(token)?.user)),
-        AuthOperation::Expire(_) | AuthOperation::Login { .. } | AuthOperation::Access(..) => {
-            return None;
-        }
-    })
 }
 
 /// A client has no reason to keep trying a token that has expired, so an expiry needs less evidence than other changes.

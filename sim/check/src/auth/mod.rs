@@ -18,6 +18,8 @@ mod periods;
 mod constraints;
 mod race;
 mod strict;
+mod subject;
+mod unconfirmed;
 mod violations;
 
 // The results.

@@ -81,6 +81,36 @@ fn grant_that_timed_out_neither_hides_nor_removes_evidence() {
 }
 
 #[test]
+fn access_after_a_removal_that_only_timed_out_is_undecided() {
+    let (cause, ask) = ("a change that only timed out", "ask user b");
+    let logout = "grant user c; login user c token u; ask token u; logout token u; ask token u allowed false";
+    let role = "grant role r; give-role user b role r";
+    let lost = "revoke user b error timeout";
+    for (calls, code, expected) in [
+        (format!("{lost}; {ask}"), 5, cause),
+        (
+            format!("{role}; {lost}; take-role user b role r; {ask}"),
+            5,
+            cause,
+        ),
+        (
+            format!("{logout}; login user b token t; logout token t error timeout; ask token t"),
+            5,
+            cause,
+        ),
+        (format!("{lost}; {ask} allowed false"), 0, OK),
+        (format!("{role}; {lost}; {ask}"), 0, OK),
+        (
+            format!("{lost}; {ask}; revoke user b; {ask} allowed false"),
+            0,
+            OK,
+        ),
+    ] {
+        assert_after_evidence(&format!("grant user b; {ask}; {calls}"), "", code, expected);
+    }
+}
+
+#[test]
 fn denial_must_end_in_time_to_test_a_bound() {
     for (end, flags, code, expected) in [
         ("5.902", "", 0, "1ms\nrevocations"),
