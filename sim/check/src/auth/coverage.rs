@@ -257,7 +257,7 @@ pub(super) fn require_evidence(history: &History<Auth>) -> Option<Doubt> {
     } else if answers.all(AuthResponse::is_allowed) {
         (
             "no informative responses: no access was denied",
-            "add calls that the system must deny, and record a denial with the type `fail` and the error `denied`",
+            "add calls that the system must deny, and record a denial with the error `denied`, or with `allowed: false`",
         )
     } else if revocations.clone().next().is_some() && revocations.all(is_without_effect) {
         (
