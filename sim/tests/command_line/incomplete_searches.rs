@@ -1,6 +1,6 @@
 //! Tests that `explore` goes on after an undecided run, and passes only a search that has reached all orders.
 
-use super::{json_lines, simulate};
+use super::{json_lines, simulate, stdout};
 use serde_json::Value;
 
 /// Explores the plan with `fields`, and returns the exit code and the result.
@@ -48,4 +48,23 @@ fn steps_that_do_not_overlap_are_delayed() {
     let (code, result) = explore(plan, &[]);
     assert_eq!(code, Some(0), "{result}");
     assert!(result["delay_points"].as_u64().unwrap() > 0);
+}
+
+#[test]
+fn report_is_undecided_until_the_search_has_passed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, report) = (directory.path().join("p.toml"), directory.path().join("r"));
+    let code = |arguments: &[&str]| simulate(&report, arguments).status.code();
+    let plan = "version = 1\nname = 'p'\ncluster.members = 1\nrace = { from = 'read', until = 'write' }
+        client = [{ name = 'a', steps = [{ do = 'put', key = 'k', label = 'write' }, { do = 'get', key = 'k', label = 'read' }] }]";
+    let unreached = "window = [{ name = 'backup-chunk-to-next', ms = 1 }]";
+    for (window, expected) in [(unreached, 5), ("", 0)] {
+        std::fs::write(&path, format!("{plan}\n{window}")).unwrap();
+        assert_eq!(code(&["explore", path.to_str().unwrap()]), Some(expected));
+        let summary = simulate(&report, &["report", report.to_str().unwrap()]);
+        assert_eq!(summary.status.code(), Some(expected), "{summary:?}");
+        assert_eq!(stdout(&summary).contains("never reached"), expected == 5);
+        let has_record = report.join("explore-p-1-d1-c0.runs.jsonl").exists();
+        assert_eq!(has_record, expected == 5);
+    }
 }

@@ -151,6 +151,13 @@ fn sigterm_keeps_the_results() {
         let output = child.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{line}");
         assert_has(&stdout(&output), &[result]);
+        if line.starts_with("matrix") || line.starts_with("explore") {
+            let summary = run_line(
+                report.path(),
+                &format!("report {}", report.path().display()),
+            );
+            assert_eq!(summary.status.code(), Some(5), "{line}: {summary:?}");
+        }
     }
 }
 

@@ -129,7 +129,7 @@ fn cell_can_be_explored() {
 fn report_combines_the_shards_of_the_matrix() {
     let report = tempfile::tempdir().unwrap();
     for (shard, code, text) in [
-        (2, 5, "no results from matrix-put-role-"),
+        (2, 5, "no results from matrix-put-"),
         (1, 0, "\nok: 4 of 4 runs"),
     ] {
         let output = run_line(report.path(), &format!("{CELLS} --shard {shard}/2"));

@@ -40,7 +40,7 @@ impl FuzzArgs {
         if args.backwards || !args.bugs.is_empty() {
             return Ok(());
         }
-        SessionRecord::write(&self.results_path(args), self.all_seeds(), finished_runs)
+        SessionRecord::new(self.all_seeds(), finished_runs).write(&self.results_path(args))
     }
 
     fn results_path(&self, args: &ValidatedArgs) -> PathBuf {

@@ -226,8 +226,7 @@ impl Campaign {
         let calls = summaries().map(|run| run.ops).fold(0, u64::saturating_add);
         let minutes = summaries()
             .map(|run| run.virtual_time.as_secs_f64())
-            .sum::<f64>()
-            / 60.0;
+            .fold(0.0, |sum, seconds| sum + seconds / 60.0);
         let gaps = String::from_iter(self.gaps().iter().map(|gap| format!("; {gap}")));
         let commits = BTreeSet::from_iter(
             self.runs
@@ -236,7 +235,10 @@ impl Campaign {
         );
         let etcd = BTreeSet::from_iter(self.runs.iter().filter_map(|run| run.etcd.as_ref()));
         let etcd = String::from_iter(etcd.into_iter().map(|etcd| format!(", etcd {etcd}")));
-        let commits = Vec::from_iter(commits).join(" and ");
+        let commits = match commits.is_empty() {
+            true => "unknown".to_owned(),
+            false => Vec::from_iter(commits).join(" and "),
+        };
         format!(
             "{}, {calls} calls, {minutes:.1} simulated minutes; commit {commits}{etcd}{gaps}",
             counted(self.runs.len() as u64, "run")

@@ -4,6 +4,7 @@ use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::coverage::{CaseCounts, Rule, RuleCoverage};
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::marks::CoverageCounts;
@@ -114,9 +115,9 @@ impl Campaign {
                 shard.session.as_ref(),
             );
             if session.is_some_and(|it| it.finished_runs.is_none_or(|runs| shard.runs < runs)) {
-                gaps.push(format!(
-                    "{name} is incomplete: it is still running, or was interrupted or killed"
-                ));
+                let reason = session.and_then(|it| it.undecided.as_deref());
+                let reason = reason.unwrap_or("it is still running, or was interrupted or killed");
+                gaps.push(format!("{name} is incomplete: {}", one_line(reason)));
             }
             if let Some((name, number, count)) = split_shard_name(name) {
                 series

@@ -5,8 +5,8 @@ mod orders;
 mod output;
 
 use super::run::print_verdict;
+use super::search_record::SearchRecord;
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
-use super::shard_record::ShardRecord;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::ExploreArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -90,7 +90,7 @@ pub(crate) fn execute(
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let planted = spec.options.bug.map(|bug| bug.slug());
     let bug = planted.or(spec.plan.bug.as_deref());
-    let shard = ShardRecord::begin(&search_name(command, &spec), command.shard, args, bug)?;
+    let record = SearchRecord::begin(&search_name(command, &spec), command.shard, args, bug)?;
     let (mut result, orders) = search(command, args, &spec, bug)?;
     if result.is_complete {
         repeat_logged_failures(&spec, bug, args, &mut directory)?;
@@ -117,8 +117,11 @@ pub(crate) fn execute(
         Some(run) => run.verdict.clone(),
         None => check_evidence(&mut result, orders.as_ref(), (command, args), &spec),
     };
-    if let Some(shard) = shard {
-        finish_shard(shard, verdict.kind, &spec, &mut directory)?;
+    if let Some(record) = record {
+        if verdict.is_ok() {
+            store_plain_run(&spec, &mut directory)?;
+        }
+        record.finish(verdict.kind, &verdict.sentence)?;
     }
     let caveats = result.caveats;
     let output = ExploreCommandJsonOutput {
@@ -269,19 +272,11 @@ fn repeat_logged_failures(
 }
 
 /// The run without delays stands for a search that has passed.
-fn finish_shard(
-    shard: ShardRecord,
-    verdict: VerdictKind,
-    spec: &RunSpec,
-    directory: &mut ReportDirectory,
-) -> Result<(), CommandError> {
-    if verdict == VerdictKind::Ok
-        && let Some(history) =
-            directory.store_if_needed(&run(&spec.plan, spec.seed, &spec.options))?
-    {
+fn store_plain_run(spec: &RunSpec, directory: &mut ReportDirectory) -> Result<(), CommandError> {
+    if let Some(history) = directory.store_if_needed(&run(&spec.plan, spec.seed, &spec.options))? {
         keep_plan(&history, &spec.plan)?;
     }
-    Ok(shard.finish(verdict)?)
+    Ok(())
 }
 
 fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {

@@ -6,8 +6,8 @@ mod results;
 
 use super::history_page::write_page;
 use super::reporter::describe_run;
+use super::search_record::SearchRecord;
 use super::selection::{describe_axes, single_bug};
-use super::shard_record::ShardRecord;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::MatrixArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -62,7 +62,7 @@ pub(crate) fn execute(
     };
     ReportDirectory::new(args.report.clone())?;
     let bug = options.bug.map(|bug| bug.slug());
-    let record = ShardRecord::begin(&selection_name(command), command.shard, args, bug)?;
+    let record = SearchRecord::begin(&selection_name(command), command.shard, args, bug)?;
     run_cells(&cells, command.seed, &spec, &mut results, args, out)?;
     let (exit, verdict) = (results.exit_status(), results.verdict(command.seed));
     if let Some(record) = record {
@@ -71,7 +71,7 @@ pub(crate) fn execute(
             ExitStatus::Undecided => VerdictKind::Undecided,
             _ => VerdictKind::Violation,
         };
-        record.finish(kind)?;
+        record.finish(kind, &verdict)?;
     }
     let shard = command.shard.map(|it| format!("-{it}")).unwrap_or_default();
     let page = args.report.join(format!("matrix{shard}.html"));
@@ -103,7 +103,12 @@ fn selection_name(command: &MatrixArgs) -> String {
     let selection = match (&command.filter[..], command.all) {
         ([], true) => "all".to_owned(),
         ([], false) => "slice".to_owned(),
-        (values, _) => values.join("-"),
+        ([value], _) => value.clone(),
+        // All values together could be too long for a file name.
+        (values @ [first, ..], _) => {
+            let hash = xxhash_rust::xxh3::xxh3_64(values.join(",").as_bytes());
+            format!("{first}-{hash:016x}")
+        }
     };
     format!("matrix-{selection}-{}", command.seed)
 }
