@@ -187,6 +187,33 @@ fn copies_that_are_never_made_leave_room_for_other_writes() {
 }
 
 #[test]
+fn large_copy_gets_its_turn_among_small_writes() {
+    for (seed, value_bytes) in [(1, Some(0)), (2, None)] {
+        simulate_configured(
+            seed,
+            |config| config.quota_bytes = 10 * QUOTA,
+            move |cluster| async move {
+                let root = cluster.enable_auth().await;
+                root.set("k", &"v".repeat(70_000)).await.unwrap();
+                root.set("s", "v").await.unwrap();
+                let copy = async {
+                    sleep(Duration::from_millis(30)).await;
+                    let start = tokio::time::Instant::now();
+                    assert_eq!(
+                        send_in_order(&root, vec![txn_of(vec![put_op("k", None)])]).await,
+                        1
+                    );
+                    start.elapsed()
+                };
+                let small = send_in_order(&root, vec![txn_of(vec![put_op("s", value_bytes)]); 900]);
+                let (_, took) = futures_util::future::join(small, copy).await;
+                assert!(took < Duration::from_millis(90), "{took:?}");
+            },
+        );
+    }
+}
+
+#[test]
 fn write_that_raft_drops_keeps_no_space() {
     simulate_configured(
         1,

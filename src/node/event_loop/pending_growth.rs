@@ -9,6 +9,8 @@ pub(super) struct PendingGrowth {
     entries: VecDeque<PendingEntry>,
     /// Sum of the entries' `bytes_max`.
     bytes: u64,
+    /// Sum of the entries' `copied_max`.
+    copied: u64,
     /// Sum of the entries' `len`.
     len: u64,
     /// Upper bound on the `len` of each entry.
@@ -19,6 +21,8 @@ pub(super) struct PendingEntry {
     pub(super) index: u64,
     /// Upper bound on what the entry adds to the store.
     pub(super) bytes_max: u64,
+    /// The part of `bytes_max` that is for copied values.
+    pub(super) copied_max: u64,
     /// Size of the entry itself, whose values a later one may copy.
     pub(super) len: u64,
 }
@@ -28,6 +32,10 @@ impl PendingGrowth {
         self.bytes
     }
 
+    pub(super) fn copied(&self) -> u64 {
+        self.copied
+    }
+
     /// Returns an upper bound on what `copies` puts of different keys can copy from the pending entries.
     pub(super) fn copied_bytes_max(&self, copies: u64) -> u64 {
         copies.saturating_mul(self.largest).min(self.len)
@@ -35,6 +43,7 @@ impl PendingGrowth {
 
     pub(super) fn push(&mut self, entry: PendingEntry) {
         self.bytes += entry.bytes_max;
+        self.copied += entry.copied_max;
         self.len += entry.len;
         self.largest = self.largest.max(entry.len);
         self.entries.push_back(entry);
@@ -62,6 +71,7 @@ impl PendingGrowth {
 
     fn release(&mut self, entry: &PendingEntry) {
         self.bytes -= entry.bytes_max;
+        self.copied -= entry.copied_max;
         self.len -= entry.len;
         self.largest = self.largest.min(self.len);
     }

@@ -34,15 +34,14 @@ impl EventLoop {
         let (copied, possibly_copied) = match growth.copied_values as u64 {
             0 => (0, 0),
             copies => {
-                let (permitted, denied) = self.copied_bytes(entry);
-                // An earlier entry may still grant the permission, or replace the values.
-                let denied = if index > meta.applied_index + 1 {
-                    denied
-                } else {
-                    0
-                };
-                let pending = self.deferred.growth.copied_bytes_max(copies);
-                (permitted, denied + pending + unknown)
+                let (bytes, is_permitted) = self.copied_bytes(entry);
+                // An earlier entry may still replace the values, or grant the permission.
+                let replaced = self.deferred.growth.copied_bytes_max(copies) + unknown;
+                match is_permitted {
+                    true => (bytes, replaced),
+                    false if index > meta.applied_index + 1 => (0, bytes + replaced),
+                    false => (0, replaced),
+                }
             }
         };
         let free = self.quota_bytes.saturating_sub(self.quota_used_bytes());
@@ -50,32 +49,29 @@ impl EventLoop {
         if needed >= free && !self.is_sweeping() && meta.applied_term == term {
             return Some(ProposalAppendOutcome::Rejected(ProposalRejection::NoSpace));
         }
-        // A small request can book much space by copies that it never makes, so it leaves half of the room to others.
-        let room = match copied + possibly_copied > 0 && pending > 0 {
-            true => free / 2,
-            false => free,
-        };
-        if needed + possibly_copied + pending + unknown >= room {
+        // Small requests can reserve much space for copies that they never make, so copies wait for each other. The
+        // size of this one does not matter, because a large one would never get its turn.
+        let copied_max = copied + possibly_copied;
+        let must_wait = copied_max > 0 && self.deferred.growth.copied() > free / 4;
+        if must_wait || needed + possibly_copied + pending + unknown >= free {
             return Some(ProposalAppendOutcome::Dropped);
         }
         self.deferred.growth.push(PendingEntry {
             index,
             bytes_max: needed + possibly_copied + growth.overhead as u64,
+            copied_max,
             len: entry.len() as u64,
         });
         None
     }
 
-    /// Returns the size of the values that `entry` would copy now: as the first number if its caller is permitted, and
-    /// otherwise as the second.
-    fn copied_bytes(&self, entry: &Bytes) -> (u64, u64) {
+    /// Returns the size of the values that `entry` would copy now, and whether its caller is permitted now.
+    fn copied_bytes(&self, entry: &Bytes) -> (u64, bool) {
         let command = decode(entry).expect("a proposed log entry can always be decoded");
         let view = self.view.watched().get();
         let bytes = view.state.copied_bytes(&command.op, &view.values) as u64;
-        match view.state.permit(&command.caller, &command.op) {
-            Ok(()) => (bytes, 0),
-            Err(_) => (0, bytes),
-        }
+        let is_permitted = view.state.permit(&command.caller, &command.op).is_ok();
+        (bytes, is_permitted)
     }
 
     /// Releases the space of the entries that raft has dropped instead of appending them.
