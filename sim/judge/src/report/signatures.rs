@@ -10,7 +10,7 @@ use serde::Serialize;
 pub struct SignatureMeaning {
     /// The signature without details, or `*` for the entry with the details that can end many signatures.
     pub signature: &'static str,
-    /// What went wrong, in one line.
+    /// One-line description of the finding.
     pub meaning: &'static str,
     /// The details, in the order in which they can follow the signature.
     pub details: Vec<SignatureDetail>,
@@ -21,7 +21,7 @@ pub struct SignatureMeaning {
 pub struct SignatureDetail {
     /// The detail as it is spelt in a signature.
     pub name: &'static str,
-    /// What the detail says about the finding, in one line.
+    /// One-line description of the detail.
     pub meaning: &'static str,
 }
 
