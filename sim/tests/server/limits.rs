@@ -196,9 +196,9 @@ fn large_copy_gets_its_turn_among_small_writes() {
                 let root = cluster.enable_auth().await;
                 root.set("k", &"v".repeat(70_000)).await.unwrap();
                 root.set("s", "v").await.unwrap();
+                let start = tokio::time::Instant::now();
                 let copy = async {
                     sleep(Duration::from_millis(30)).await;
-                    let start = tokio::time::Instant::now();
                     assert_eq!(
                         send_in_order(&root, vec![txn_of(vec![put_op("k", None)])]).await,
                         1
@@ -207,7 +207,7 @@ fn large_copy_gets_its_turn_among_small_writes() {
                 };
                 let small = send_in_order(&root, vec![txn_of(vec![put_op("s", value_bytes)]); 900]);
                 let (_, took) = futures_util::future::join(small, copy).await;
-                assert!(took < Duration::from_millis(90), "{took:?}");
+                assert!(took < start.elapsed() / 2, "{took:?}");
             },
         );
     }
