@@ -252,7 +252,9 @@ fn test_change(f: &'static str, grantee: &str, name: &str) -> Vec<(Request, Resp
     let event = ("event", format!("{token} resource {name} value 1"));
     calls.extend([("ask", ask.clone()), write(1), event, (f, change), write(2)]);
     let allowed = calls.iter().map(|(f, it)| (request(f, it), Ok(None)));
-    Vec::from_iter(allowed.chain([(request("ask", &ask), Err("denied"))]))
+    // The history must go on for long enough that the second write could have arrived.
+    let denied = [(); 3].map(|()| (request("ask", &ask), Err("denied")));
+    Vec::from_iter(allowed.chain(denied))
 }
 
 pub(crate) fn expiry(login: &Request) -> Option<Request> {
