@@ -164,6 +164,40 @@ fn mistake_in_a_step_without_an_expectation_makes_the_plan_undecided() {
 }
 
 #[test]
+fn expected_denial_does_not_excuse_other_denials() {
+    let alice = ALICE.replace("'revoke' }", "'revoke', expect = 'refused' }");
+    for (right, wrong, problem) in [
+        ("", "", ""),
+        (
+            "key = 'a'",
+            "key = 'b'",
+            "a call of client \"alice\" succeeded in no run",
+        ),
+        (
+            "password = 'p'",
+            "password = 'q'",
+            "step 1 of client \"alice\" succeeded in no run",
+        ),
+    ] {
+        let verdict = conclusion(plan_with(ADMIN, &alice.replace(right, wrong)), &[]);
+        assert_eq!(verdict.is_ok(), problem.is_empty(), "{wrong}: {verdict}");
+        assert!(verdict.sentence.contains(problem), "{wrong}: {verdict}");
+    }
+    let verdict = conclusion(plan_with(&ADMIN.replace("'root'", "'alice'"), ALICE), &[]);
+    assert!(
+        verdict.sentence.contains("access was changed in no run"),
+        "{verdict}"
+    );
+}
+
+#[test]
+fn denial_after_a_removal_needs_no_expectation() {
+    let login = "{ do = 'login', user = 'alice', password = 'q', wait_for = 'revoke' }";
+    let verdict = conclusion(plan_with(ADMIN, &format!("{ALICE}, {login}")), &[]);
+    assert!(verdict.is_ok(), "{verdict}");
+}
+
+#[test]
 fn minimum_counts_do_not_excuse_a_misspelt_change() {
     let mut plan = plan_with(&ADMIN.replace("alice", "alcie"), ALICE);
     plan.expect.allowed = 1;

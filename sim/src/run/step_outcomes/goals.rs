@@ -3,10 +3,10 @@
 
 use super::outcome::StepOutcome;
 use crate::run::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{Plan, RunExpectations};
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunExpectations};
 use gatehouse_judge::Refusal;
 use gatehouse_judge::operations::is_auth_change;
-use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::record::{Op, Outcome, V2Ask};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Notes the answers to the racing steps, and the goals that `steps` have missed apart from their `expect`.
@@ -32,10 +32,22 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
                 .map(|it| it.position.0),
         )
     };
-    let (identified, callers) = (
-        clients(&|it| it.has_succeeded()),
-        clients(&|it| !is_login(it)),
-    );
+    let callers = clients(&|it| !is_login(it));
+    let expects_failure = |it: &StepOutcome<'_>| {
+        use ExpectedOutcome::{Denied, InvalidToken, Refused, Unavailable};
+        matches!(
+            it.step.when.expect,
+            Some(Denied | InvalidToken | Refused | Unavailable)
+        )
+    };
+    let removals = steps.iter().filter(|it| may_end_access(&it.step.op));
+    let first_removal = (removals.filter(|it| it.has_succeeded()))
+        .map(|it| it.call)
+        .min();
+    let follows_removal = |it: &StepOutcome<'_>| first_removal.is_some_and(|c| c <= it.latest_call);
+    // An expected denial proves nothing if the client was already denied before it lost any access.
+    let needs_success =
+        clients(&|it| !is_login(it) && !expects_failure(it) && !follows_removal(it));
     // A plan with minimum counts says itself how many calls may fail.
     let has_counts = plan.expect != RunExpectations::default();
     let race = plan.racing_steps();
@@ -47,12 +59,9 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
             *missed = missed.filter(|_| !is_reached);
         };
         let has_worked = it.has_succeeded() || it.has_expected_failure();
-        // The denial of a user can be the purpose of a change. That of a client who never had any access is not.
-        let is_denied = it.is_allowed() == Some(false);
-        let is_judged = has_worked || is_denied && identified.contains(&it.position.0);
         let (is_change, is_racing) = (is_auth_change(&it.step.op), racing_label(it).is_some());
         if is_change {
-            let is_reached = is_judged || has_counts && !it.is_answered();
+            let is_reached = has_worked || has_counts && !it.is_answered();
             require("access was changed".to_owned(), is_reached);
         }
         if race
@@ -69,11 +78,16 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
                 it.position.1 + 1,
                 client(plan, it)
             );
-            require(goal, has_worked || is_denied || !is_mistake(it, steps));
+            let is_meant = it.is_allowed() == Some(false) && follows_removal(it);
+            require(goal, has_worked || is_meant || !is_mistake(it, steps));
         }
         if !has_counts && (!is_login(it) || !callers.contains(&it.position.0)) {
             let goal = format!("a call of {} succeeded", client(plan, it));
-            require(goal, has_worked || is_racing && it.is_answered());
+            let is_enough = it.has_succeeded() || !needs_success.contains(&it.position.0);
+            require(
+                goal,
+                has_worked && is_enough || is_racing && it.is_answered(),
+            );
         }
     }
     // One mistake often makes a step miss several goals.
@@ -106,6 +120,24 @@ fn note_disabled_auth(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDia
         notes
             .missed_goals
             .insert("auth".to_owned(), sentence.to_owned());
+    }
+}
+
+fn may_end_access(op: &Op) -> bool {
+    use V2Ask::{Enable, Forbid, Revoke, RoleDelete, User, UserDelete};
+    match op {
+        Op::UserAdd { .. } | Op::RoleAdd { .. } => false,
+        Op::GrantRole { .. } | Op::GrantPermission { .. } => false,
+        Op::V2 { ask, .. } => matches!(
+            ask,
+            Enable {}
+                | Forbid { .. }
+                | Revoke { .. }
+                | RoleDelete { .. }
+                | User { .. }
+                | UserDelete { .. }
+        ),
+        _ => is_auth_change(op),
     }
 }
 

@@ -15,9 +15,9 @@ pub(super) struct StepOutcome<'r> {
     /// Name of the client, or of its copy.
     pub(super) client: &'r str,
     /// Number of the call. A skipped step has that of the latest call.
-    call: u64,
+    pub(super) call: u64,
     /// Number of the latest call when the step ended.
-    latest_call: u64,
+    pub(super) latest_call: u64,
     /// `None` if the step was skipped.
     pub(super) outcome: Option<&'r Outcome>,
 }
