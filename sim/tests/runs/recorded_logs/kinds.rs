@@ -1,7 +1,9 @@
-//! The kinds of log entries. Each list is also an exhaustive `match`, so the compiler rejects a list that lacks a kind.
+//! The kinds of log entries and of their rejections. Each list is also an exhaustive `match`, so the compiler rejects a list that lacks a kind.
 
 use gatehouse::state::v2::{self, AuthChange};
-use gatehouse::state::{CallerIdentity, Command, Credential, MemberOp, Op};
+use gatehouse::state::{
+    ApplyError as Rejection, CallerIdentity, Command, Credential, MemberOp, Op,
+};
 
 macro_rules! kinds {
     ($($function:ident($type:ty) { $($kind:pat),+ })+) => {
@@ -9,7 +11,7 @@ macro_rules! kinds {
             [$($(stringify!($kind)),+),+].into_iter()
         }
 
-        $(fn $function(value: &$type) -> &'static str {
+        $(pub(super) fn $function(value: &$type) -> &'static str {
             match value {
                 $($kind => stringify!($kind)),+
             }
@@ -40,6 +42,16 @@ kinds! {
     }
     v2_caller(v2::Caller) {
         v2::Caller::Guest, v2::Caller::User(..), v2::Caller::Certificate(_), v2::Caller::Unverified, v2::Caller::Decided
+    }
+    rejection(Rejection) {
+        Rejection::UserEmpty, Rejection::InvalidAuthToken, Rejection::AuthOldRevision, Rejection::PermissionDenied,
+        Rejection::RootUserNotExist, Rejection::RootRoleNotExist, Rejection::UserAlreadyExist, Rejection::UserNotFound,
+        Rejection::RoleAlreadyExist, Rejection::RoleNotFound, Rejection::RoleEmpty, Rejection::AuthFailed,
+        Rejection::NoPasswordUser, Rejection::AuthNotEnabled, Rejection::TooManyTokens, Rejection::InvalidAuthMgmt,
+        Rejection::PermissionNotGiven, Rejection::RoleNotGranted, Rejection::PermissionNotGranted, Rejection::KeyNotFound,
+        Rejection::LeaseNotFound, Rejection::LeaseExists, Rejection::LeaseTtlTooLarge, Rejection::MemberNotFound,
+        Rejection::MemberExists, Rejection::PeerUrlExists, Rejection::NotALearner, Rejection::TooManyLearners,
+        Rejection::NotEnoughStarted, Rejection::NoSpace, Rejection::Corrupt, Rejection::Compacted, Rejection::FutureRevision
     }
 }
 

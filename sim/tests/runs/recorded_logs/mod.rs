@@ -7,6 +7,7 @@
 mod kinds;
 mod record;
 mod replica;
+mod written;
 
 use crate::bugs::built;
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine as _};
@@ -24,6 +25,11 @@ fn recorded_entries_are_decided_as_by_the_release_that_recorded_them() {
     let files = fs::read_dir(FOLDER).unwrap().map(|it| it.unwrap().path());
     let files = BTreeSet::from_iter(files.filter(|it| it.extension().unwrap() == "log"));
     assert!(files.contains(&file_of(Version::V0_5)), "0.5.log is gone");
+    let has_v0_6 = files.contains(&file_of(Version::V0_6));
+    assert!(
+        has_v0_6 || Version::CURRENT == Version::V0_6,
+        "0.6.log is gone"
+    );
     for file in files {
         replay(&file).unwrap_or_else(|difference| panic!("{difference}"));
     }
@@ -45,7 +51,7 @@ fn current_cluster_version_has_a_log_with_every_kind_of_entry() {
     let missing = Vec::from_iter(kinds::all().filter(|kind| !found.contains(kind)));
     assert!(
         missing.is_empty(),
-        "{} has no entry of the kinds {missing:?}; add them to a scenario or to `written_log`, delete the file and record it again",
+        "{} has no entry of the kinds {missing:?}; add them to a scenario or to written.rs, delete the file and record it again",
         file.display()
     );
 }
@@ -103,6 +109,7 @@ fn replay(file: &Path) -> Result<BTreeSet<&'static str>, String> {
         found.extend(command.iter().flat_map(kinds::of));
         let replica = replica.as_mut().expect("the file begins with `log`");
         let now = replica.apply(term.parse().unwrap(), command.as_ref());
+        found.extend(now.rejection);
         if now.hashes() != hashes {
             let what = match hashes.starts_with(&now.hashes()[..16]) {
                 true => "its effects, or its result for another caller, have changed".to_owned(),

@@ -2,6 +2,7 @@
 //! that together have all their *features*, such as a kind of entry with a result.
 
 use super::replica::Replica;
+use super::written::{self, WrittenLog};
 use super::{encode, kinds};
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::*;
@@ -10,7 +11,7 @@ use gatehouse_sim::run::{RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-/// Number of bytes after which a log is cut.
+/// Number of bytes after which the log of a run is cut.
 const LOG_BYTES_MAX: usize = 20_000;
 
 /// The scenarios whose entries differ in ways that no feature describes, such as their keys. They are kept whole.
@@ -60,7 +61,7 @@ pub(super) fn current_version() -> String {
         plans
             .into_iter()
             .map(log_of_run)
-            .chain([written_log(), restored_log()]),
+            .chain(written::all().map(log_of_written)),
     );
     let (mut text, mut covered) = (String::new(), BTreeSet::new());
     // Repeatedly take the prefix of a log that has the most new features for its size.
@@ -106,42 +107,16 @@ fn log_of_run(plan: Plan) -> Log {
     log(&plan.name, plan.cluster.members, version, entries)
 }
 
-/// Returns a log of the entries that need a flag or a request which plans do not have.
-#[rustfmt::skip]
-fn written_log() -> Log {
-    let v2 = |op| Op::V2(Box::new(v2::Command { caller: v2::Caller::Guest, op }));
-    let write = v2::KeyWrite::new(v2::V2WriteMethod::Put, v2::Path::new("/a").unwrap());
-    let unchecked = |op| Op::Member(MemberOp::Unchecked(Box::new(op)));
-    let add = |id, learner| MemberOp::Add(MemberAdd { id, peer_urls: vec![format!("http://n{id}")], learner });
-    let corrupt = |active| Op::Member(MemberOp::Alarm(AlarmChange { id: 1, alarm: Alarm::Corrupt, active }));
-    let operations = [
-        Op::ClusterVersion(Version::CURRENT),
-        Op::UserAdd(UserAdd { name: "root".into(), password: PasswordHash::default(), no_password: true }),
-        Op::UserGrantRole("root".into(), "root".into()), Op::AuthEnable,
-        Op::LeaseGrant(LeaseGrant { id: 1, ttl: 600 }), Op::LeaseCheckpoint(vec![(1, 300), (2, 300)]), Op::LeaseRenew(1),
-        v2(v2::Op::Write(v2::KeyWrite { expires: Some(2), ..write })), v2(v2::Op::Expire(1)), v2(v2::Op::Expire(2)),
-        Op::Member(add(4, false)), unchecked(add(5, false)), unchecked(add(6, true)),
-        unchecked(MemberOp::Promote(6)), unchecked(MemberOp::Remove(2)),
-        corrupt(true), Op::LeaseRevoke(1), corrupt(false), Op::LeaseRevoke(1),
-    ];
-    let entries = operations.map(|op| (1, Some(Command { request_id: 1, caller: Caller::INTERNAL, op }), None));
-    log("written", 3, Version::OLDEST, entries.into_iter())
-}
-
-/// Returns the log of a restored cluster, which skips revisions once.
-fn restored_log() -> Log {
-    let operations = [
-        Op::SkipRevisions(1 << 40),
-        Op::SkipRevisions(1 << 41),
-        Op::Compact(2),
-    ];
+fn log_of_written((name, members, version, operations): WrittenLog) -> Log {
     let command = |op| Command {
         request_id: 1,
         caller: Caller::INTERNAL,
         op,
     };
-    let entries = operations.map(|op| (1, Some(command(op)), None));
-    log("restored", 1, Version::CURRENT, entries.into_iter())
+    let entries = operations
+        .into_iter()
+        .map(|op| (1, Some(command(op)), None));
+    log(name, members, version, entries)
 }
 
 /// Applies `entries`. Each has its term, and the digest of the members if they have applied it.
@@ -161,12 +136,13 @@ fn log(
         let line = format!("{term} {data} {} {}\n", decision.hashes(), decision.result);
         bytes += line.len();
         // The digests differ after a recovery, which changes the state without an entry.
-        if bytes > LOG_BYTES_MAX || digest.is_some_and(|it| it != decision.meta.digest) {
+        if digest.is_some_and(|it| bytes > LOG_BYTES_MAX || it != decision.meta.digest) {
             break;
         }
         let mut features = command.map_or(Vec::new(), |it| {
             features(&it, &decision.result, &decision.meta)
         });
+        features.extend(decision.rejection.map(str::to_owned));
         features.extend((digest.is_none() || WHOLE.contains(&name)).then(|| line.clone()));
         log.push((line, features));
     }

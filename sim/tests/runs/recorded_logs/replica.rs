@@ -1,5 +1,6 @@
 //! A state machine with the values of its keys, but without raft or a disk.
 
+use super::kinds;
 use bytes::Bytes;
 use gatehouse::state::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,8 @@ pub(super) struct Replica {
 pub(super) struct Decision {
     /// `ok`, or the reason for the rejection. It is not compared, so an error's text may change.
     pub(super) result: String,
+    /// The kind of the rejection.
+    pub(super) rejection: Option<&'static str>,
     /// The metadata afterwards. Its digest, which members compare, covers the result and the writes.
     pub(super) meta: StateMeta,
     /// Hash of the state that the digest omits, and of the digests that other callers would have caused.
@@ -70,6 +73,7 @@ impl Replica {
         rest.extend(self.state.auth_hash().to_le_bytes());
         rest.extend(meta.compact_revision.to_le_bytes());
         rest.extend(meta.version.number().to_le_bytes());
+        let rejection = applied.result.as_ref().err().map(kinds::rejection);
         let result = match applied.result {
             Ok(ApplyResponse::AuthenticateAgain) => "again".to_owned(),
             Ok(ApplyResponse::V2(Err(rejection))) => rejection.to_string(),
@@ -78,6 +82,7 @@ impl Replica {
         };
         Decision {
             result: result.replace(char::is_control, " "),
+            rejection,
             meta,
             rest: xxh3_64(&rest),
         }
