@@ -248,23 +248,24 @@ impl<'h> Evidence<'h> {
     /// gets twice the time of its slowest delivery for each write.
     fn add_streams(&mut self, permission: &Moments, credential: &Moments, ids: &[usize]) {
         let calls = ids.iter().map(|id| &self.recording.history.calls[*id]);
-        let mut last_events = BTreeMap::new();
+        let mut streams: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for event in calls.filter(|it| it.call.operation.is_event() && is_allowed(it)) {
             let ends = [credential, permission].map(|it| it.last_end(event.interval().returned));
             let since = ends.into_iter().flatten().min();
             if let Some(since) =
                 since.filter(|it| self.change_before(*it).is_some_and(|it| !is_expiry(it)))
             {
-                let (last, slowest) = last_events
+                streams
                     .entry((&event.call.node, since))
-                    .or_insert((event, None));
-                *slowest = self
-                    .elapsed(event.sent, event.interval().returned)
-                    .max(*slowest);
-                *last = std::cmp::max_by_key(*last, event, |it| it.sent);
+                    .or_default()
+                    .push(event);
             }
         }
-        for ((node, since), (event, slowest)) in last_events {
+        for ((node, since), events) in streams {
+            let Some(&event) = events.iter().max_by_key(|it| it.sent) else {
+                continue;
+            };
+            let slowest = self.slowest_delivery(&events);
             let access = Moments::Intersection([permission.clone(), credential.clone()].into());
             let writes = event.revealed().and_then(|(it, _)| self.writes.get(it));
             let writes = writes.map_or(&[][..], Vec::as_slice);
@@ -274,14 +275,17 @@ impl<'h> Evidence<'h> {
                 self.elapsed(write.returned, by) >= slowest.map(|it| it.saturating_mul(2))
             };
             // A stream that had already stopped delivering says nothing about the change.
-            let missed =
-                writes.get(writes.partition_point(|it| it.sent < event.interval().returned));
+            let delivered = writes[..writes.partition_point(|it| it.sent <= event.sent)].last();
+            let stored = delivered.map_or(event.sent, |it| it.interval().returned);
+            let missed = writes.get(writes.partition_point(|it| it.sent <= stored));
+            let (sent, returned) = (event.sent, event.sent);
+            let is_old_value = access.covers_since(Interval { sent, returned }).is_none();
             let had_stopped =
                 missed
                     .zip(self.change_before(since))
                     .is_some_and(|(write, change)| {
                         write.interval().precedes(change.interval())
-                            && could_arrive(write.interval(), change.sent)
+                            && (is_old_value || could_arrive(write.interval(), change.sent))
                     });
             let is_shown = !had_stopped
                 && writes
@@ -299,6 +303,14 @@ impl<'h> Evidence<'h> {
                 self.add_late(Witness::Write, event, &access, since);
             }
         }
+    }
+
+    /// A stream may begin with old values, so those written before its first event count only if it has no others.
+    fn slowest_delivery(&self, events: &[&Call]) -> Option<Duration> {
+        let first = events.iter().map(|it| it.interval().returned).min()?;
+        let time = |it: &&Call| self.elapsed(it.sent, it.interval().returned);
+        let live = events.iter().filter(|it| it.sent > first).filter_map(time);
+        live.max().or_else(|| events.iter().filter_map(time).max())
     }
 
     /// Notes that `late` was allowed although `access` had ended at `since`, and that no witness followed in time.

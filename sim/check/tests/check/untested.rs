@@ -171,6 +171,14 @@ fn reused_label_does_not_hide_a_token_that_outlived_its_ttl() {
 }
 
 #[test]
+fn label_of_a_token_in_use_cannot_pass_to_a_different_login() {
+    let (login, ask) = ("login user a token t ttl", "ask token t node east");
+    let calls = |uses| format!("grant user a; {login} 60 error timeout; {uses}{login} 59; {ask}");
+    assert_after_evidence(&calls(String::new()), "", 0, OK);
+    assert_after_evidence(&calls(format!("{ask}; ")), "", 2, "its own label");
+}
+
+#[test]
 fn failed_call_with_a_sign_of_success_is_undecided() {
     let write = r#"{:f write :user w :resource k :value 0 :error timeout :start 0.501 :end 0.502}"#;
     for (setup, fields, code) in [
@@ -369,6 +377,37 @@ fn undelivered_write_is_evidence_only_if_the_stream_could_have_delivered_it() {
         let text = "{:f grant :user w :action write :resource k :start 0.501 :end 0.502}\n"
             .to_owned()
             + &history(&format!("{SETUP}; revoke user a; {DENIED}; {calls}"));
+        check(&[("h", text.as_bytes())], "check h", code, expected);
+    }
+}
+
+#[test]
+fn old_values_neither_slow_a_stream_nor_hide_that_it_has_stopped() {
+    let write = |value| format!("write user w resource k value {value}");
+    let event = |value| format!("event user s resource k value {value}");
+    let pause = |seconds| vec!["grant user c"; seconds].join("; ");
+    let grant = || "grant user s".to_owned();
+    for (calls, seconds, code) in [
+        (
+            vec![grant(), write(1), pause(9), event(1), write(2), event(2)],
+            3,
+            0,
+        ),
+        (vec![grant(), write(1), write(2), event(1), pause(9)], 9, 5),
+        (vec![write(1), grant(), event(1), write(2), pause(1)], 9, 5),
+    ] {
+        let (calls, after) = (calls.join("; "), pause(seconds));
+        let text = "{:f grant :user w :action write :resource k :start 0.501 :end 0.502}\n"
+            .to_owned()
+            + &history(&format!(
+                "{SETUP}; revoke user a; {DENIED}; {calls}; revoke user s; {}; {after}",
+                write(3)
+            ));
+        let expected = if code == 0 {
+            OK
+        } else {
+            "a write that is not delivered"
+        };
         check(&[("h", text.as_bytes())], "check h", code, expected);
     }
 }

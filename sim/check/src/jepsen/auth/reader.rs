@@ -9,8 +9,8 @@ use super::decoder::AuthEventDecoder;
 use super::resolution::readings;
 use super::times::{TimeUnit, Times, are_ordered};
 use crate::auth::{
-    Auth, AuthCheck, AuthOperation, AuthResponse, Clock, Doubt, InputNotes, Level, TimedCall,
-    UNNAMED_CLIENT,
+    Auth, AuthCheck, AuthOperation, AuthResponse, Caller, Clock, Doubt, InputNotes, Level,
+    TimedCall, UNNAMED_CLIENT,
 };
 use gatehouse_judge::linearizability::RecordedCall;
 use gatehouse_judge::text::Text;
@@ -140,7 +140,7 @@ impl AuthReader {
         tolerance: Option<Duration>,
         initial_value: Text,
     ) -> Result<AuthCheck, JepsenParseError> {
-        self.remove_reused_labels();
+        self.remove_reused_labels()?;
         let clock = match tolerance.or(self.is_unordered.then_some(Duration::ZERO)) {
             _ if self.time_units.is_empty() => Clock::Missing,
             Some(tolerance) => Clock::Unordered(tolerance),
@@ -221,21 +221,39 @@ impl AuthReader {
     }
 
     /// A recorder may reuse the label of a login that timed out. The label then names the token of the other login.
-    fn remove_reused_labels(&mut self) {
-        let calls = self
-            .calls
-            .iter_mut()
-            .rev()
-            .map(|(_, timed)| &mut timed.call);
-        for call in calls.filter(|call| call.answer().is_none() && !call.is_withdrawn()) {
+    fn remove_reused_labels(&mut self) -> Result<(), JepsenParseError> {
+        let mut removed = BTreeMap::new();
+        let calls = self.calls.iter_mut().rev().map(|(_, timed)| timed);
+        let unknown = calls.filter(|it| it.call.answer().is_none() && !it.call.is_withdrawn());
+        for TimedCall { call, start, .. } in unknown {
             let login = call.call.operation.clone();
             if let AuthOperation::Login { token, .. } = &mut call.call.operation
                 && let Some(label) = token.clone()
                 && *self.logins.entry(label).or_insert_with(|| login.clone()) != login
             {
-                *token = None;
+                removed.extend(token.take().map(|label| (label, (*start, call.sent))));
             }
         }
+        let mut calls = Vec::from_iter(self.calls.iter().map(|(_, timed)| timed));
+        calls.sort_by_key(|it| it.start);
+        for TimedCall { call, start, .. } in calls {
+            let is_allowed = matches!(call.answer(), Some(AuthResponse::Allowed(_)));
+            if let AuthOperation::Login { token, .. } = &call.call.operation {
+                let issued = call.answer().map_or(token.as_ref(), AuthResponse::result);
+                if let Some(label) = issued.filter(|_| !call.is_withdrawn()) {
+                    removed.remove(label);
+                }
+            } else if let AuthOperation::Access(Caller::Token(label), ..) = &call.call.operation
+                && is_allowed
+                && removed
+                    .get(label)
+                    .is_some_and(|it| *it < (*start, call.sent))
+            {
+                let what = "the token of a login that timed out was used, and a different login has its label too; give each token its own label";
+                return Err(JepsenParseError::new(0, what));
+            }
+        }
+        Ok(())
     }
 
     fn doubt(&mut self, cause: impl Into<String>, advice: impl Into<String>) {
