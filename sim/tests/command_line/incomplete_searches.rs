@@ -58,13 +58,14 @@ fn report_is_undecided_until_the_search_has_passed() {
     let plan = "version = 1\nname = 'p'\ncluster.members = 1\nrace = { from = 'read', until = 'write' }
         client = [{ name = 'a', steps = [{ do = 'put', key = 'k', label = 'write' }, { do = 'get', key = 'k', label = 'read' }] }]";
     let unreached = "window = [{ name = 'backup-chunk-to-next', ms = 1 }]";
-    for (window, expected) in [(unreached, 5), ("", 0)] {
+    for (window, delays, expected) in [(unreached, "1", 5), ("", "2", 0)] {
         std::fs::write(&path, format!("{plan}\n{window}")).unwrap();
-        assert_eq!(code(&["explore", path.to_str().unwrap()]), Some(expected));
+        let explore = ["explore", path.to_str().unwrap(), "--delays", delays];
+        assert_eq!(code(&explore), Some(expected));
         let summary = simulate(&report, &["report", report.to_str().unwrap()]);
         assert_eq!(summary.status.code(), Some(expected), "{summary:?}");
         assert_eq!(stdout(&summary).contains("never reached"), expected == 5);
-        let has_record = report.join("explore-p-1-d1-c0.runs.jsonl").exists();
+        let has_record = report.join("explore-p-1.runs.jsonl").exists();
         assert_eq!(has_record, expected == 5);
     }
 }

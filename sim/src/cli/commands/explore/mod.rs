@@ -279,12 +279,13 @@ fn store_plain_run(spec: &RunSpec, directory: &mut ReportDirectory) -> Result<()
     Ok(())
 }
 
+/// Shards must have the same bounds, but a whole search replaces an earlier one with any bounds.
 fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {
-    let (plan, seed) = (&spec.plan.name, spec.seed);
-    format!(
-        "explore-{plan}-{seed}-d{}-c{}",
-        command.delays, command.crashes
-    )
+    let name = format!("explore-{}-{}", spec.plan.name, spec.seed);
+    match command.shard {
+        Some(_) => format!("{name}-d{}-c{}", command.delays, command.crashes),
+        None => name,
+    }
 }
 
 /// Stores the plan and the orders of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
