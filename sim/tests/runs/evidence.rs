@@ -191,10 +191,25 @@ fn expected_denial_does_not_excuse_other_denials() {
 }
 
 #[test]
-fn denial_after_a_removal_needs_no_expectation() {
-    let login = "{ do = 'login', user = 'alice', password = 'q', wait_for = 'revoke' }";
-    let verdict = conclusion(plan_with(ADMIN, &format!("{ALICE}, {login}")), &[]);
-    assert!(verdict.is_ok(), "{verdict}");
+fn denial_needs_no_expectation_after_its_client_has_lost_access() {
+    let login =
+        |user| format!("{{ do = 'login', user = '{user}', password = 'q', wait_for = 'revoke' }}");
+    for admin in [
+        ADMIN,
+        &ADMIN.replace("'revoke-role', user = 'alice'", "'role-delete'"),
+    ] {
+        let verdict = conclusion(
+            plan_with(admin, &format!("{ALICE}, {}", login("alice"))),
+            &[],
+        );
+        assert!(verdict.is_ok(), "{verdict}");
+        let verdict = conclusion(
+            plan_with(&format!("{admin}, {}", login("root")), ALICE),
+            &[],
+        );
+        let problem = "step 4 of client \"admin\" succeeded in no run";
+        assert!(verdict.sentence.contains(problem), "{verdict}");
+    }
 }
 
 #[test]

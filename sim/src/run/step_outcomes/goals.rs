@@ -2,11 +2,12 @@
 //! show that the plan does not test what its author meant.
 
 use super::outcome::StepOutcome;
+use super::removals::FirstRemovals;
 use crate::run::recorder::RunDiagnostics;
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunExpectations};
 use gatehouse_judge::Refusal;
 use gatehouse_judge::operations::is_auth_change;
-use gatehouse_judge::record::{Op, Outcome, V2Ask};
+use gatehouse_judge::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Notes the answers to the racing steps, and the goals that `steps` have missed apart from their `expect`.
@@ -33,21 +34,10 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
         )
     };
     let callers = clients(&|it| !is_login(it));
-    let expects_failure = |it: &StepOutcome<'_>| {
-        use ExpectedOutcome::{Denied, InvalidToken, Refused, Unavailable};
-        matches!(
-            it.step.when.expect,
-            Some(Denied | InvalidToken | Refused | Unavailable)
-        )
-    };
-    let removals = steps.iter().filter(|it| may_end_access(&it.step.op));
-    let first_removal = (removals.filter(|it| it.has_succeeded()))
-        .map(|it| it.call)
-        .min();
-    let follows_removal = |it: &StepOutcome<'_>| first_removal.is_some_and(|c| c <= it.latest_call);
+    let removals = FirstRemovals::new(plan, steps);
     // An expected denial proves nothing if the client was already denied before it lost any access.
     let needs_success =
-        clients(&|it| !is_login(it) && !expects_failure(it) && !follows_removal(it));
+        clients(&|it| !is_login(it) && !expects_failure(it) && !removals.precede(it));
     // A plan with minimum counts says itself how many calls may fail.
     let has_counts = plan.expect != RunExpectations::default();
     let race = plan.racing_steps();
@@ -78,7 +68,7 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
                 it.position.1 + 1,
                 client(plan, it)
             );
-            let is_meant = it.is_allowed() == Some(false) && follows_removal(it);
+            let is_meant = it.is_allowed() == Some(false) && removals.precede(it);
             require(goal, has_worked || is_meant || !is_mistake(it, steps));
         }
         if !has_counts && (!is_login(it) || !callers.contains(&it.position.0)) {
@@ -123,22 +113,12 @@ fn note_disabled_auth(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDia
     }
 }
 
-fn may_end_access(op: &Op) -> bool {
-    use V2Ask::{Enable, Forbid, Revoke, RoleDelete, User, UserDelete};
-    match op {
-        Op::UserAdd { .. } | Op::RoleAdd { .. } => false,
-        Op::GrantRole { .. } | Op::GrantPermission { .. } => false,
-        Op::V2 { ask, .. } => matches!(
-            ask,
-            Enable {}
-                | Forbid { .. }
-                | Revoke { .. }
-                | RoleDelete { .. }
-                | User { .. }
-                | UserDelete { .. }
-        ),
-        _ => is_auth_change(op),
-    }
+fn expects_failure(step: &StepOutcome<'_>) -> bool {
+    use ExpectedOutcome::{Denied, InvalidToken, Refused, Unavailable};
+    matches!(
+        step.step.when.expect,
+        Some(Denied | InvalidToken | Refused | Unavailable)
+    )
 }
 
 /// Whether `step` was refused, although nothing else has had its effect and no fault explains that.

@@ -5,6 +5,7 @@
 
 mod goals;
 mod outcome;
+mod removals;
 
 use super::RunOptions;
 use super::recorder::RunDiagnostics;
