@@ -74,7 +74,7 @@ impl<'h> GatehouseFacts<'h> {
     /// `known_us`. That is `u64::MAX` if a fault may have broken the connection.
     pub(crate) fn delivery_due(&self, call: &ClientCall<'_>, known_us: u64) -> u64 {
         let delivery = self.deadlines.delivery(call.member);
-        let due_us = delivery.due(known_us.max(self.twin_created_us(call)));
+        let due_us = delivery.due(known_us.max(self.quorum_wait_end_us(call)));
         // A stream that its client has left had a connection, unless its member lost power unnoticed.
         let has_survived = || {
             let mut starts = self.timeline.starts.iter();
@@ -89,13 +89,16 @@ impl<'h> GatehouseFacts<'h> {
         }
     }
 
-    /// Returns the time by which the member must have created the last watch of the stream `call`, if the history lacks that
-    /// event, and otherwise 0. A stream delivers nothing while it creates a watch, and with a bound on staleness "the call
-    /// waits" for a quorum (`docs/auth.md`).
-    fn twin_created_us(&self, call: &ClientCall<'_>) -> u64 {
+    /// Returns the time by which the stream `call` must have stopped waiting for a quorum, or 0 if it has no cause to wait.
+    /// With a bound on staleness, "the call waits" before it creates a watch or sends "events from before the watch"
+    /// (`docs/auth.md`), and delivers nothing meanwhile.
+    fn quorum_wait_end_us(&self, call: &ClientCall<'_>) -> u64 {
         let limits = self.history.header.limits;
         let is_pending = call.op.as_watch().is_some_and(|watch| {
-            watch.options.twin_behind && call.evaluations <= 2 + u64::from(watch.options.twin)
+            let creates_twin =
+                watch.options.twin_behind && call.evaluations <= 2 + u64::from(watch.options.twin);
+            let created = call.reply().map_or(0, |it| it.revision);
+            creates_twin || (1..=created).contains(&watch.start_revision)
         });
         match is_pending
             && limits.is_some_and(|it| it.max_staleness_ms.or(it.key_staleness_ms).is_some())
