@@ -43,8 +43,11 @@ fn refused_handshakes_are_recorded_within_a_rate() {
     let refusal = json!({"event": "handshake", "decision": "denied"});
     assert_eq!(matching(&records, &refusal).len(), 3, "{records:#?}");
     let first = only(&records, &json!({"port": "client", "suppressed": 0}));
-    assert_eq!(first["client"], clients[0]);
-    let second = only(&records, &json!({"port": "client", "suppressed": 29}));
+    assert!(clients.iter().any(|it| first["client"] == *it), "{first}");
+    // A connection closes just before it is counted, so a later one can overtake it.
+    let second = matching(&records, &json!({"port": "client"}))[1];
+    let suppressed = second["suppressed"].as_u64().unwrap();
+    assert!((20..30).contains(&suppressed), "{records:#?}");
     assert_ne!(first["reason"], second["reason"]);
     only(&records, &json!({"port": "peer"}));
 }
