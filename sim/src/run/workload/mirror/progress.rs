@@ -32,5 +32,11 @@ pub(super) fn calm_period(spec: &MirrorSpec) -> Range<Duration> {
     let start = last_end.map_or(Duration::ZERO, |ms| {
         Duration::from_millis(ms) + RECOVERY_TIME
     });
-    start..Duration::from_millis(spec.duration_ms)
+    // Without clients, the run can end at once.
+    let end_ms = if spec.clients.is_empty() {
+        0
+    } else {
+        spec.duration_ms
+    };
+    start..Duration::from_millis(end_ms)
 }
