@@ -1,6 +1,6 @@
 # An image with only the server. Build it with `podman build -t gatehouse .` and run it with `podman run -p 2379:2379 -v
 # gatehouse:/data gatehouse`.
-FROM docker.io/library/rust:1.95-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .

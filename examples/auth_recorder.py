@@ -1,9 +1,7 @@
 """Races reads against grants and revocations, and writes the history for `gatehouse-check`.
 
-Copy this file next to your script, and call `run`. It needs Python 3.9 and no packages. See docs/authorisation.md.
+Copy this file next to your script, and call `run`. It needs Python 3.15 and no packages. See docs/authorisation.md.
 """
-
-from __future__ import annotations
 
 import json
 import os

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Records how late two API servers of Kubernetes follow a role binding and a deleted token; see docs/authorisation.md.
 
 usage: kubernetes_rbac.py > history.jsonl

@@ -1,9 +1,9 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Records concurrent calls to PostgreSQL for `gatehouse-check`; see docs/authorisation.md.
 
 usage: postgresql.py delays|primary|standby|locked-row > history.jsonl
 
-It starts its own temporary servers. Needs Debian's packages postgresql and python3-psycopg2.
+It starts its own temporary servers. Needs Debian's package postgresql, and psycopg from PyPI.
 """
 
 import os
@@ -17,9 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-import psycopg2
-import psycopg2.errors
-from psycopg2.extensions import connection as Connection
+import psycopg
+from psycopg import Connection
 
 from auth_recorder import Denied, record, run
 
@@ -29,7 +28,7 @@ def sql(db: Connection, statement: str) -> object:
         with db.cursor() as cursor:
             cursor.execute(statement)
             return cursor.fetchall()[0][0] if cursor.description else None
-    except psycopg2.errors.InsufficientPrivilege as error:
+    except psycopg.errors.InsufficientPrivilege as error:
         raise Denied from error
 
 
@@ -110,9 +109,7 @@ def locked_row(host: str, admin: Connection, bob: Connection) -> None:
 
 
 def connect(host: str, user: str) -> Connection:
-    db = psycopg2.connect(host=host, user=user, dbname="postgres", options="-c statement_timeout=60s")
-    db.autocommit = True
-    return db
+    return psycopg.connect(host=host, user=user, dbname="postgres", options="-c statement_timeout=60s", autocommit=True)
 
 
 def wait_until(db: Connection, condition: str) -> None:

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-latest
     # The script installs Debian's packages as root.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests kill members, and an init process must reap those whose parent has exited.
       options: --init
     timeout-minutes: 90
@@ -28,14 +28,21 @@ jobs:
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
-      - run: apt-get update && apt-get install -y --no-install-recommends default-jdk-headless maven python3-pip python3-venv
+      - uses: actions/setup-python@v6
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: stCarolas/setup-maven@v5
+        with:
+          maven-version: 3.10.3
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache-dependency-path: tests/**/*.sum
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true

@@ -24,7 +24,7 @@ jobs:
         shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v7
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - uses: Swatinem/rust-cache@v2
         with:
           shared-key: fuzz
@@ -47,7 +47,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - uses: Swatinem/rust-cache@v2
         with:
           shared-key: fuzz
@@ -87,7 +87,7 @@ jobs:
     runs-on: ubuntu-latest
     # The jobs install Debian's packages as root, and `etcd-bugs` needs the etcd 3.4.23 of Debian 12.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests kill members, and an init process must reap those whose parent has exited.
       options: --init
     timeout-minutes: 340
@@ -102,9 +102,10 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-python@v6
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: mamba-org/setup-micromamba@v3
         if: matrix.job == 'kubernetes' || matrix.job == 'auth-delays'

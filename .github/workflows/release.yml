@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v7
       - name: Check that the tag matches the version in Cargo.toml
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       # The simulator is linked dynamically, so the glibc of the build is the oldest on which it is sure to run.
       - name: Build with glibc 2.35
         run: |

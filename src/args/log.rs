@@ -1,7 +1,6 @@
 //! Flags for the log level, format and outputs.
 
 use clap::ValueEnum;
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -152,9 +151,9 @@ impl LogArgs {
 }
 
 impl FromStr for LogOutput {
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(text: &str) -> Result<LogOutput, Infallible> {
+    fn from_str(text: &str) -> Result<LogOutput, !> {
         Ok(match text {
             // The systemd journal captures the standard error of services.
             "default" | "stderr" | "systemd/journal" => LogOutput::Stderr,

@@ -79,10 +79,12 @@ pub(super) fn read(text: &[u8]) -> Result<JwksContents, String> {
     Ok(list)
 }
 
+const UNKNOWN_KEY: &str = "the entry is not a complete RSA, P-256, P-384, P-521 or Ed25519 key";
+
 fn read_key(entry: &Value) -> Result<JwksKey, String> {
     // The parser's message is not passed on, because it may quote a secret.
-    let Jwk { common, algorithm } = serde_json::from_value(entry.clone())
-        .map_err(|_| "the entry is not a complete RSA, P-256, P-384, P-521 or Ed25519 key")?;
+    let Jwk { common, algorithm } =
+        serde_json::from_value(entry.clone()).map_err(|_| UNKNOWN_KEY)?;
     let (purpose, operations) = (common.public_key_use, common.key_operations);
     if purpose
         .is_some_and(|purpose| purpose != PublicKeyUse::Signature && entry["use"] != SPIFFE_JWT_USE)
@@ -124,6 +126,7 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
                 EllipticCurve::Ed25519 => {
                     return Err("an Ed25519 key must have the kty OKP, not EC".to_owned());
                 }
+                _ => return Err(UNKNOWN_KEY.to_owned()),
             };
             // An uncompressed point is the byte 4 followed by both coordinates. Some providers omit the leading zeros
             // of a coordinate.
@@ -143,5 +146,6 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
         AlgorithmParameters::OctetKey(_) => {
             Err("the key is a secret for HMAC, not a public key".to_owned())
         }
+        _ => Err(UNKNOWN_KEY.to_owned()),
     }
 }

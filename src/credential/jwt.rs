@@ -246,7 +246,7 @@ mod tests {
 
     /// Returns a correctly signed JWT with the given claims.
     fn signed(claims: &Value) -> String {
-        let key = EncodingKey::from_secret(b"secret");
+        let key = EncodingKey::from_secret(b"secret").unwrap();
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), claims, &key).unwrap()
     }
 

@@ -3,7 +3,7 @@
 //! The crate's own providers do not fit: `aws-lc-rs` keeps random state for the whole process, so simulations would not
 //! repeat, and the `rsa` crate does not sign in constant time (RUSTSEC-2023-0071).
 
-use jsonwebtoken::crypto::{CryptoProvider, JwkUtils, JwtSigner, JwtVerifier};
+use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::signature::{Error, Signer, Verifier};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, EncodingKey};
@@ -24,7 +24,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
         check_family(*algorithm, key.family())?;
         Ok(Box::new(KeyWithAlgorithm(*algorithm, key.clone())))
     },
-    jwk_utils: JwkUtils::new_unimplemented(),
+    key_utils: KeyUtils::new_unimplemented(),
 };
 
 /// Makes `ring` the crypto provider of the `jsonwebtoken` crate for this process, unless the process already has one.
@@ -55,9 +55,9 @@ enum RingSigningScheme {
 }
 
 impl RingSigningScheme {
-    fn of(algorithm: Algorithm) -> RingSigningScheme {
+    fn of(algorithm: Algorithm) -> Option<RingSigningScheme> {
         use ring_signature as s;
-        match algorithm {
+        Some(match algorithm {
             Algorithm::HS256 => RingSigningScheme::Hmac(hmac::HMAC_SHA256),
             Algorithm::HS384 => RingSigningScheme::Hmac(hmac::HMAC_SHA384),
             Algorithm::HS512 => RingSigningScheme::Hmac(hmac::HMAC_SHA512),
@@ -88,7 +88,8 @@ impl RingSigningScheme {
                 &s::ECDSA_P384_SHA384_FIXED,
             ),
             Algorithm::EdDSA => RingSigningScheme::Ed25519,
-        }
+            _ => return None,
+        })
     }
 
     fn sign(self, key: &[u8], message: &[u8]) -> Result<Vec<u8>, Unspecified> {
@@ -148,7 +149,8 @@ struct KeyWithAlgorithm<K>(Algorithm, K);
 
 impl Signer<Vec<u8>> for KeyWithAlgorithm<EncodingKey> {
     fn try_sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let signed = RingSigningScheme::of(self.0).sign(self.1.inner(), message);
+        let scheme = RingSigningScheme::of(self.0).ok_or_else(Error::new)?;
+        let signed = scheme.sign(self.1.as_bytes(), message);
         signed.map_err(|Unspecified| Error::new())
     }
 }
@@ -161,7 +163,8 @@ impl JwtSigner for KeyWithAlgorithm<EncodingKey> {
 
 impl Verifier<Vec<u8>> for KeyWithAlgorithm<DecodingKey> {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), Error> {
-        let verified = RingSigningScheme::of(self.0).verify(self.1.kind(), message, signature);
+        let scheme = RingSigningScheme::of(self.0).ok_or_else(Error::new)?;
+        let verified = scheme.verify(self.1.kind(), message, signature);
         verified.map_err(|Unspecified| Error::new())
     }
 }

@@ -8,9 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{EncodingKey, Header};
 use p521::ecdsa::signature::Signer as _;
-use p521::elliptic_curve::sec1::ToEncodedPoint as _;
-use p521::pkcs8::der::asn1::AnyRef;
-use p521::pkcs8::{AlgorithmIdentifierRef, PrivateKeyInfo};
+use p521::elliptic_curve::sec1::ToSec1Point as _;
+use p521::pkcs8::der::asn1::{AnyRef, OctetStringRef};
+use p521::pkcs8::{AlgorithmIdentifierRef, PrivateKeyInfoRef};
 use pem::Pem;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair,
@@ -71,7 +71,7 @@ impl SigningKey {
     pub(super) fn read(method: &str, kind: JwtKeyType, text: &[u8]) -> Result<SigningKey, String> {
         let (private, public) = match kind {
             JwtKeyType::Hmac => (
-                PrivateKey::Other(EncodingKey::from_secret(text)),
+                PrivateKey::Other(EncodingKey::from_secret(text).map_err(message)?),
                 text.to_vec(),
             ),
             JwtKeyType::Rsa => read_rsa(&private_block(text)?)?,
@@ -156,7 +156,8 @@ fn read_ecdsa(kind: JwtKeyType, block: &Pem) -> Result<KeyPair, String> {
             oid: ELLIPTIC,
             parameters: Some(AnyRef::from(&curve)),
         };
-        let wrapped = PrivateKeyInfo::new(algorithm, block.contents());
+        let key = OctetStringRef::new(block.contents()).map_err(message)?;
+        let wrapped = PrivateKeyInfoRef::new(algorithm, key);
         der = wrapped.to_der().map_err(message)?;
     }
     let pair = EcdsaKeyPair::from_pkcs8(signing, &der, &ring::rand::SystemRandom::new());
@@ -171,7 +172,7 @@ fn read_p521(block: &Pem) -> Result<KeyPair, String> {
     let secret = parse_p521_key(block.contents())
         .ok_or("expected an unencrypted key on the named curve P-521")?;
     let key = p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).map_err(message)?;
-    let public = secret.public_key().to_encoded_point(false);
+    let public = secret.public_key().to_sec1_point(false);
     Ok((PrivateKey::P521(key), public.as_bytes().to_vec()))
 }
 

@@ -8,12 +8,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::DecodingKey;
 use p521::ecdsa::signature::Verifier as _;
 use p521::ecdsa::{Signature, VerifyingKey};
-use p521::elliptic_curve::sec1::ToEncodedPoint as _;
+use p521::elliptic_curve::sec1::ToSec1Point as _;
 use p521::pkcs8::der::asn1::ObjectIdentifier;
 use pem::Pem;
 use sha2::{Digest as _, Sha256};
 use std::ops::RangeInclusive;
-use x509_cert::der::asn1::{SequenceOf, UintRef};
+use x509_cert::der::asn1::UintRef;
 use x509_cert::der::{Decode as _, Encode as _};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
@@ -86,7 +86,7 @@ impl VerificationKey {
             (JwtKeyType::P521, _) => {
                 let point = p521::PublicKey::from_sec1_bytes(&bytes);
                 let point = point.map_err(|_| "the key is not a point on P-521")?;
-                bytes = point.to_encoded_point(false).as_bytes().to_vec();
+                bytes = point.to_sec1_point(false).as_bytes().to_vec();
             }
             _ => return Err(format!("the {kind:?} key is compressed or incomplete")),
         }
@@ -109,7 +109,7 @@ impl VerificationKey {
             "PUBLIC KEY" => VerificationKey::from_key_info(block.contents()),
             "CERTIFICATE" => {
                 let info = x509_cert::Certificate::from_der(block.contents())
-                    .and_then(|parsed| parsed.tbs_certificate.subject_public_key_info.to_der());
+                    .and_then(|parsed| parsed.tbs_certificate().subject_public_key_info().to_der());
                 VerificationKey::from_key_info(&info.map_err(|cause| cause.to_string())?)
             }
             other => Err(format!("the PEM block {other} is not a public key")),
@@ -152,14 +152,14 @@ impl VerificationKey {
         }
         let key = match self.kind {
             JwtKeyType::Hmac => DecodingKey::from_secret(&self.bytes),
-            JwtKeyType::Rsa => DecodingKey::from_rsa_der(&self.bytes),
-            JwtKeyType::P256 | JwtKeyType::P384 => DecodingKey::from_ec_der(&self.bytes),
-            JwtKeyType::Ed25519 => DecodingKey::from_ed_der(&self.bytes),
+            JwtKeyType::Rsa => Ok(DecodingKey::from_rsa_der(&self.bytes)),
+            JwtKeyType::P256 | JwtKeyType::P384 => Ok(DecodingKey::from_ec_der(&self.bytes)),
+            JwtKeyType::Ed25519 => Ok(DecodingKey::from_ed_der(&self.bytes)),
             JwtKeyType::P521 => return self.verify_es512(message, signature).is_some(),
         };
-        let verified = method
-            .parse()
-            .and_then(|method| jsonwebtoken::crypto::verify(signature, message, &key, method));
+        let verified = key.and_then(|key| {
+            jsonwebtoken::crypto::verify(signature, message, &key, method.parse()?)
+        });
         verified.unwrap_or(false)
     }
 
@@ -174,9 +174,11 @@ impl VerificationKey {
 /// Checks that an RSA public key has a supported number of bits. `der` is the DER encoding of the key's modulus and
 /// exponent.
 fn check_rsa_size(der: &[u8]) -> Result<(), String> {
-    let numbers = SequenceOf::<UintRef<'_>, 2>::from_der(der);
-    let numbers = numbers.map_err(|cause| cause.to_string())?;
-    let modulus = numbers.get(0).map_or(&[][..], UintRef::as_bytes);
+    let numbers = Vec::<UintRef<'_>>::from_der(der).map_err(|cause| cause.to_string())?;
+    let [modulus, _] = numbers[..] else {
+        return Err("an RSA key must consist of a modulus and an exponent".to_owned());
+    };
+    let modulus = modulus.as_bytes();
     let unused = modulus
         .first()
         .map_or(0, |byte| byte.leading_zeros() as usize);

@@ -213,7 +213,10 @@ fn jwt_is_rejected_if_its_header_names_a_wrong_key_id_or_algorithm() {
     let set: Value = serde_json::from_str(JWKS).unwrap();
     let public = BASE64.decode(set["keys"][4]["x"].as_str().unwrap());
     for secret in [&public.unwrap()[..], data!("ed25519.pub").as_bytes()] {
-        let (header, key) = (json!({ "alg": "HS256" }), EncodingKey::from_secret(secret));
+        let (header, key) = (
+            json!({ "alg": "HS256" }),
+            EncodingKey::from_secret(secret).unwrap(),
+        );
         let token = sign_with(&header, &claims, &key, Algorithm::HS256);
         assert_eq!(user_of(&jwt, &token), Err(NO_KEY));
     }

@@ -8,7 +8,6 @@ use crate::pb::etcdserverpb::{self as pb, auth_client::AuthClient};
 use crate::platform::TlsError;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Code, Status};
@@ -60,7 +59,7 @@ impl AccessComparison {
     }
 
     /// Compares once a second, and reports each verdict with the time at which its comparison began.
-    pub async fn run(mut self, report: &dyn Fn(AccessVerdict, Instant)) -> Infallible {
+    pub async fn run(mut self, report: &dyn Fn(AccessVerdict, Instant)) -> ! {
         let mut is_denied = false;
         loop {
             let began = Instant::now();

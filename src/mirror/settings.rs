@@ -1,6 +1,5 @@
 //! Validated settings of a mirror.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -29,9 +28,9 @@ impl fmt::Debug for MirrorCredentials {
 impl FromStr for MirrorCredentials {
     /// Parsing `NAME:PASSWORD` must never fail. If it did, clap would print the value, including the password, in its
     /// error message.
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(text: &str) -> Result<MirrorCredentials, Infallible> {
+    fn from_str(text: &str) -> Result<MirrorCredentials, !> {
         let (name, password) = match text.split_once(':') {
             Some((name, password)) => (name, Some(password.to_owned())),
             None => (text, None),

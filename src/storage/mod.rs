@@ -59,7 +59,7 @@ use journal::Journal;
 use panic_guard::StoreHealth;
 use protobuf::Message as _;
 use raft::eraftpb::Entry;
-use redb::ReadableDatabase as _;
+use redb::{ReadableDatabase as _, ReadableTable as _};
 use row_checksum::verify_checksum;
 use rows::{bulk_insert, entry, record, row_checksum, version};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,7 +1,5 @@
 """Mock systems that keep revoked access for a known time, and their recording in virtual time."""
 
-from __future__ import annotations
-
 import io
 import random
 import sys

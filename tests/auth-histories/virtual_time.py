@@ -1,7 +1,5 @@
 """Stands in for the modules `time` and `threading`. One thread runs at a time, and the clock advances only when all wait."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from math import inf

@@ -198,10 +198,11 @@ impl<'ast> Visit<'ast> for SiteFinder {
     }
 
     fn visit_arm(&mut self, arm: &'ast Arm) {
-        match &arm.guard {
-            Some((_, guard)) if value_without_planted_bugs(guard) == Some(false) => return,
-            Some((_, guard)) => self.add_condition(guard),
-            None => {}
+        if let syn::Pat::Guard(syn::PatGuard { guard, .. }) = &arm.pat {
+            if value_without_planted_bugs(guard) == Some(false) {
+                return;
+            }
+            self.add_condition(guard);
         }
         self.visit_expr(&arm.body);
     }

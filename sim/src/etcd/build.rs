@@ -45,7 +45,7 @@ pub(super) struct EtcdBinary {
     pub(super) directory: PathBuf,
     /// The release, or the commit of the checkout.
     pub(super) version: String,
-    /// The release of Go, such as `go1.26.8`.
+    /// The release of Go, such as `go1.27.5`.
     pub(super) go: String,
     pub(super) is_checkout: bool,
     pub(super) has_range_stream: bool,

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The oldest Go release whose library the edits fit.
-pub(super) const GO_RELEASE: &str = "1.26";
+pub(super) const GO_RELEASE: &str = "1.27";
 
 /// Go's name for this machine's architecture, and the file with its system calls.
 pub(super) const GOARCH: &str = ARCHITECTURE.0;

@@ -112,7 +112,7 @@ fn status_of(is_healthy: bool) -> u16 {
 
 /// Draws the only check to run, and a check to exclude.
 fn random_selection<'a>(checks: &[(&'a str, bool)], rng: &mut Rng) -> [Option<&'a str>; 2] {
-    [(); 2].map(|()| Some(rng.one_of(checks).0).filter(|_| rng.chance(0.5)))
+    [(); 2].map(|()| rng.chance(0.5).then(|| rng.one_of(checks).0))
 }
 
 /// Runs the selected `checks` of `probe`, each given with whether it must pass, and updates the `page` of metrics.

@@ -162,7 +162,7 @@ impl KeyFiles {
         };
         // `None` stands for the certificate of the RSA key.
         let blocks: Vec<_> = (0..count)
-            .map(|at| Some(rng.one_of(choices)).filter(|_| !rng.chance(certificates(at))))
+            .map(|at| (!rng.chance(certificates(at))).then(|| rng.one_of(choices)))
             .collect();
         let text = |block: &Option<TestKey>| {
             block.map_or(certificate().into(), |key| {

@@ -200,7 +200,7 @@ impl SpaceSequence {
     /// `docs/design.md`: "the entry's row and the key's row refer to the same bytes, which are written once".
     fn check_written_once(&self, cluster: &SequenceCluster, growth_bytes: u64) -> Checked {
         let disk = Disk::simulated(cluster.members[0].machine.disk().clone());
-        let size = disk.blobs().and_then(|file| file.len());
+        let size = disk.blobs().and_then(|file| Ok(file.len()?));
         let (size, live) = (size.map_err(|error| error.to_string())?, self.live_bytes());
         match size <= live * 3 / 2 + growth_bytes {
             true => Ok(()),

@@ -284,7 +284,7 @@ impl PlanMinimiser<'_> {
         let run = found?;
         let (number, plan) = &valid[(run_count - 1) / seeds_per_plan];
         if self.is_reliable && !self.fails_with_other_seeds(plan) {
-            let next = Some(number + 1).filter(|_| !(self.is_out_of_time)())?;
+            let next = (!(self.is_out_of_time)()).then_some(number + 1)?;
             return self.adopt_first_failing(plans, next, seeds);
         }
         self.plan = Plan {

@@ -115,7 +115,7 @@ impl JwtKey {
         let mut secret = [1; P521_BYTES];
         secret[P521_BYTES - 8..].copy_from_slice(&number.to_be_bytes());
         let key = SigningKey::from_slice(&secret).expect(KEYS_ARE_VALID);
-        let point = VerifyingKey::from(&key).to_encoded_point(false);
+        let point = VerifyingKey::from(&key).to_sec1_point(false);
         let private: [&[u8]; 4] = [
             b"\x30\x60\x02\x01\x00",
             P521_ALGORITHM,
@@ -231,8 +231,8 @@ impl JwtKey {
 
 /// Returns the HMAC of `message` in base64url, for one of the methods `HS256`, `HS384` and `HS512`.
 pub(crate) fn sign_with_secret(method: &str, secret: &[u8], message: &str) -> String {
-    let (key, method) = (EncodingKey::from_secret(secret), method.parse());
-    sign(message, &key, method.expect(KEYS_ARE_VALID))
+    let key = EncodingKey::from_secret(secret).expect(KEYS_ARE_VALID);
+    sign(message, &key, method.parse().expect(KEYS_ARE_VALID))
 }
 
 fn sign(message: &str, key: &EncodingKey, method: Algorithm) -> String {

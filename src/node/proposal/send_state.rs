@@ -29,7 +29,7 @@ impl ProposalSendState {
         let send = |stage| matches!(stage, WAITING | RETRYABLE).then_some(SENT);
         self.has_forward_failed.store(false, Ordering::SeqCst);
         self.stage
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, send)
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, send)
             .is_ok()
     }
 
@@ -43,7 +43,7 @@ impl ProposalSendState {
         // An abandoned proposal stays abandoned.
         let _ = self
             .stage
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, update);
     }
 
     /// Records that the leader may not have received the proposal. Unlike a retryable proposal, it may be applied.
@@ -60,7 +60,7 @@ impl ProposalSendState {
         let update = |stage| (stage != ABANDONED).then_some(OUTCOME_UNKNOWN);
         let _ = self
             .stage
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, update);
     }
 
     /// Whether the proposal's outcome is unknown because this member installed a snapshot that may include its log

@@ -93,11 +93,11 @@ impl AppendFile {
             RealOrSimulatedAppendFile::Real(real) => real.run(ends_inside_line).await,
             #[cfg(simulated)]
             RealOrSimulatedAppendFile::Simulated { disk, epoch } => {
-                let mut last = [b'\n'];
+                let mut last = *b"\n";
                 if let Some(offset) = disk.len(APPENDED, *epoch)?.checked_sub(1) {
                     disk.read(APPENDED, *epoch, offset, &mut last)?;
                 }
-                Ok(last != [b'\n'])
+                Ok(last != *b"\n")
             }
         }
     }
@@ -229,7 +229,7 @@ fn unread_pipe() -> io::Error {
 
 fn ends_inside_line(file: &File) -> io::Result<bool> {
     let metadata = file.metadata()?;
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if metadata.is_file() && metadata.len() > 0 {
         match file.read_at(&mut last, metadata.len() - 1) {
             // Standard output is not open for reading.
@@ -237,7 +237,7 @@ fn ends_inside_line(file: &File) -> io::Result<bool> {
             read => drop(read?),
         }
     }
-    Ok(last != [b'\n'])
+    Ok(last != *b"\n")
 }
 
 fn sync(file: &File) -> io::Result<()> {

@@ -127,14 +127,13 @@ fn temporary_path(path: &Path) -> PathBuf {
 
 fn open_locked(path: &Path) -> io::Result<FileBackend> {
     let file = private_file().open(path)?;
-    // redb also locks the file, but only when it first reads it, and its error does not name the file.
     file.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => {
             io::Error::new(io::ErrorKind::ResourceBusy, "in use by another process")
         }
         TryLockError::Error(error) => error,
     })?;
-    FileBackend::new(file).map_err(io::Error::other)
+    Ok(FileBackend::new(file))
 }
 
 fn reject_blank(backend: &FileBackend) -> io::Result<()> {

@@ -18,7 +18,7 @@ const CHUNK_BYTES: u64 = 64 << 10;
 /// Empties a database file if its creation was interrupted. In such a file, the magic number and everything after the
 /// header page are still zero.
 ///
-/// Emptying it loses nothing. redb writes the magic number last when it creates a database (redb 4.6,
+/// Emptying it loses nothing. redb writes the magic number last when it creates a database (redb 5.0,
 /// `page_manager.rs`), so the database has never committed.
 ///
 /// Any other file is left for redb to validate. It may belong to another program. It may also be a database that has

@@ -2,7 +2,7 @@
 //! without changing it.
 
 use super::file::with_path_context;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
@@ -95,17 +95,17 @@ fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, Range<usize>, R
 }
 
 impl StorageBackend for OverlayFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes();
         let (len, end) = (changes.len, offset.saturating_add(out.len() as u64));
         if end > len {
             let path = self.path.display();
             let message = format!("{path} has {len} bytes, but data up to byte {end} is needed");
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, message));
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, message).into());
         }
         self.read_original(changes.original_len, offset, out)?;
         for (at, in_page, in_out) in pieces(offset, out.len()) {
@@ -116,7 +116,7 @@ impl StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut changes = self.changes();
         (changes.len, changes.original_len) = (len, changes.original_len.min(len));
         changes.pages.split_off(&len);
@@ -128,11 +128,11 @@ impl StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let changes = &mut *self.changes();
         for (at, in_page, in_data) in pieces(offset, data.len()) {
             let page = match changes.pages.entry(at) {

@@ -2,8 +2,7 @@
 
 use super::SimDisk;
 use super::sim_disk::{BLOBS, JOURNAL, SimFileId};
-use redb::StorageBackend;
-use std::io;
+use redb::{BackendError, StorageBackend};
 
 /// A handle to a simulated file. After a power cut, every operation on it fails.
 #[derive(Debug)]
@@ -52,27 +51,27 @@ impl SimFile {
 }
 
 impl StorageBackend for SimFile {
-    fn len(&self) -> io::Result<u64> {
-        self.disk.len(self.file, self.epoch)
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.disk.len(self.file, self.epoch)?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.disk.read(self.file, self.epoch, offset, out)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.disk.read(self.file, self.epoch, offset, out)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.set_len(self.file, self.epoch, len)
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.disk.set_len(self.file, self.epoch, len)?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.disk.sync(self.file, self.epoch)
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.disk.sync(self.file, self.epoch)?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.disk.write(self.file, self.epoch, offset, data)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.disk.write(self.file, self.epoch, offset, data)?)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.disk.close(self.file, self.epoch);
         Ok(())
     }

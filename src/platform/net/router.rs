@@ -12,14 +12,13 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::header::{DATE, ORIGIN};
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::{Service, ServiceExt as _};
 
-type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+type ResponseFuture = BoxFuture<'static, Result<Response<Body>, !>>;
 type Handler = Arc<dyn Fn(Request<Body>) -> ResponseFuture + Send + Sync>;
 type OriginCheck = Arc<dyn Fn(&HeaderMap, &Uri) -> bool + Send + Sync>;
 
@@ -167,10 +166,10 @@ fn with_date(mut response: Response<Body>) -> Response<Body> {
 /// Lets a gRPC client in the same process, such as the JSON gateway, call the services.
 impl Service<Request<Body>> for RequestRouter {
     type Response = Response<Body>;
-    type Error = Infallible;
+    type Error = !;
     type Future = ResponseFuture;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

@@ -31,7 +31,7 @@ fn injected_write_errors_leave_the_file_unchanged() {
         let sim = SimDisk::new(1);
         let (disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_failing(DiskOperation::Write, Some(2));
-        let failed = backend.write(0, &[1]).unwrap_err();
+        let failed = std::io::Error::from(backend.write(0, &[1]).unwrap_err());
         assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
         assert!(backend.set_len(1).is_err());
         assert!(sim.has_failed());
@@ -58,7 +58,7 @@ fn later_syncs_do_not_recover_data_lost_in_a_failed_sync() {
             let (disk, backend) = open_file_with_one_block(&sim).await;
             sim.set_failing(DiskOperation::Sync, Some(1));
             backend.write(0, &[1; 1_024]).unwrap();
-            let failed = backend.sync_data().unwrap_err();
+            let failed = std::io::Error::from(backend.sync_data().unwrap_err());
             assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
             assert_eq!(
                 content(&backend)[..1_024],
@@ -88,7 +88,7 @@ fn full_disk_rejects_only_writes_to_new_blocks() {
         backend.set_len(100 * BLOCK as u64).unwrap();
         backend.write(9, &[1; 50]).unwrap();
         assert!(!sim.has_failed());
-        let full = backend.write(BLOCK as u64, &[1; BLOCK + 1]).unwrap_err();
+        let full = std::io::Error::from(backend.write(BLOCK as u64, &[1; BLOCK + 1]).unwrap_err());
         assert_eq!(full.kind(), ErrorKind::StorageFull);
         assert!(sim.has_failed());
         backend.write(BLOCK as u64, &[1; BLOCK]).unwrap();

@@ -177,7 +177,7 @@ fn reading_past_the_end_of_a_file_is_an_error() {
     backend.set_len(10).unwrap();
     let mut out = [0; 4];
     for offset in [7, 10, u64::MAX] {
-        let error = backend.read(offset, &mut out).unwrap_err();
+        let error = std::io::Error::from(backend.read(offset, &mut out).unwrap_err());
         assert_eq!(error.kind(), std::io::ErrorKind::UnexpectedEof);
     }
 }

@@ -246,7 +246,8 @@ impl BlobFile {
     fn read(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         let start = to.len();
         to.resize(start + blob.len as usize, 0);
-        let problem = match self.0.file.read(blob.offset, &mut to[start..]) {
+        let read = self.0.file.read(blob.offset, &mut to[start..]);
+        let problem = match read.map_err(io::Error::from) {
             Ok(()) if blob.matches(&to[start..]) => return Ok(()),
             Ok(()) => "does not match its checksum",
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "is cut off",
@@ -269,7 +270,7 @@ impl BlobFile {
         state.is_dirty = true;
         state.written += bytes.len() as u64;
         drop(state);
-        self.0.file.write(offset, bytes)
+        Ok(self.0.file.write(offset, bytes)?)
     }
 
     /// Syncs the file if it has unsynced writes.

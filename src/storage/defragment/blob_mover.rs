@@ -158,7 +158,7 @@ impl<K: BlobReferencingTableKey> UnscannedTableKeyRange<K> {
         let file = storage.store_file();
         storage.health.guard(|| {
             let rows = file.database.begin_read()?.open_table(table)?;
-            for row in rows.range::<K>((self.start, Bound::Included(last)))? {
+            for row in rows.range((self.start, Bound::Included(last)))? {
                 if examined == tuning::defragment_move_rows()
                     || bytes >= tuning::defragment_move_bytes() as u64
                 {

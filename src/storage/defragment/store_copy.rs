@@ -11,7 +11,7 @@ use crate::storage::panic_guard::{PanicGuard, StoreHealth};
 use crate::storage::snapshot::{copy_staged, count_staged, has_staged_tables};
 use crate::storage::{Storage, StorageError, StoreFile};
 use crate::tuning;
-use redb::{ReadableDatabase as _, StorageBackend};
+use redb::{CompactionMode, ReadableDatabase as _, StorageBackend};
 use std::sync::{Arc, PoisonError};
 
 /// Keys of the changed rows that a defragmentation must copy again, grouped by table. Each item is the table's position
@@ -145,7 +145,7 @@ impl StoreCopy {
             if matches!(self.stage, StoreCopyStage::Scanning { table, .. } if table == TABLES.len())
             {
                 // redb grows a file by more than it needs.
-                self.new.database.compact()?;
+                self.new.database.compact(CompactionMode::Balanced)?;
                 let (rounds, keys) = (0, Vec::new());
                 self.stage = StoreCopyStage::CatchingUp { rounds, keys };
             }

@@ -92,7 +92,7 @@ impl Journal {
         file: Box<dyn StorageBackend>,
         position: DatabaseCommitAndSyncPosition,
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
-        let len = file.len().map_err(redb::Error::Io)?;
+        let len = file.len().map_err(redb::Error::from)?;
         if len > BYTES_MAX {
             let what = format!(
                 "the journal file is {len} bytes long, which exceeds the maximum size of a valid journal"
@@ -100,7 +100,7 @@ impl Journal {
             return Err(StorageError::corrupt(what));
         }
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX)];
-        file.read(0, &mut bytes).map_err(redb::Error::Io)?;
+        file.read(0, &mut bytes).map_err(redb::Error::from)?;
         let mut journal = Journal {
             file,
             store_id: position.store_id,

@@ -21,7 +21,7 @@ use super::{Storage, StorageError, StoreFile, record};
 use crate::state::PersistedStateRecords;
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
-use redb::{ReadTransaction, ReadableDatabase as _, TableError};
+use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _, TableError};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -328,7 +328,7 @@ impl StoreSnapshot {
             Err(TableError::TableDoesNotExist(_)) => return Ok(()),
             store_file => store_file?,
         };
-        for row in rows.range::<K::SelfType<'_>>((start, Bound::Unbounded))? {
+        for row in rows.range((start, Bound::Unbounded))? {
             if batch.is_full() {
                 break;
             }

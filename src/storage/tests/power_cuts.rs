@@ -87,7 +87,7 @@ async fn one_run(seed: u64) -> (u64, u64) {
     };
     for boot in 0..BOOTS {
         let fuse = run.below(250);
-        sim_disk.set_fuse(Some(fuse).filter(|_| boot + 1 < BOOTS));
+        sim_disk.set_fuse((boot + 1 < BOOTS).then_some(fuse));
         if let Err(error) = run.boot(&disk).await {
             assert!(sim_disk.has_no_power(), "seed {seed}, boot {boot}: {error}");
         }

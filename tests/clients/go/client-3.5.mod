@@ -1,6 +1,6 @@
 module gatehouse.test/clients
 
-go 1.26.0
+go 1.27.0
 
 require (
 	go.etcd.io/etcd/api/v3 v3.5.36

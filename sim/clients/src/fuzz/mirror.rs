@@ -149,9 +149,12 @@ fn clients(duration_ms: u64, faults: &[MirrorFault], rng: &mut Rng) -> Vec<Movin
                 low: 0,
                 high: rng.one_of(&[200, 600, 1_500]),
             },
-            move_ms: Some(move_ms).filter(|_| rng.chance(0.8)),
+            move_ms: rng.chance(0.8).then_some(move_ms),
             hasty,
-            lease_s: Some(rng.between(2, 6)).filter(|_| rng.chance(0.6)),
+            lease_s: {
+                let ttl_s = rng.between(2, 6);
+                rng.chance(0.6).then_some(ttl_s)
+            },
             only_renews: rng.chance(0.2),
             // `docs/moving.md`: "no lease of its keys may be renewed in the old cluster any more".
             renews_in_source: false,

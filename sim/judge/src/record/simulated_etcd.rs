@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct SimulatedEtcd {
     /// The release, such as `3.7.4`, or the commit of a checkout.
     pub version: String,
-    /// The release of Go that built it, such as `go1.26.8`.
+    /// The release of Go that built it, such as `go1.27.5`.
     pub go: String,
     /// The arguments of `gatehouse-sim` that select it.
     pub arguments: Vec<String>,

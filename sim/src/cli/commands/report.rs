@@ -197,7 +197,7 @@ fn add_histories(
         if let Some(logged) = logged {
             (run.cpu_ms, run.rules) = (logged.cpu_ms, logged.rules.clone());
         }
-        campaign.runs.extend(Some(run).filter(|_| !is_known));
+        campaign.runs.extend((!is_known).then_some(run));
     }
     latest.runs.retain(|run| run.history.is_none());
     campaign.runs.append(&mut latest.runs);

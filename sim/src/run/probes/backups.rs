@@ -64,7 +64,7 @@ pub(super) async fn check(
     let revision = restored.meta.kv_revision - i64::from(revision_bump);
     // A summary has the revision of the last stored change, which a compaction may have removed.
     let is_stored = revision > restored.meta.compact_revision.max(1);
-    check_summary(file, unchecked.len(), Some(revision).filter(|_| is_stored)).map_err(about)?;
+    check_summary(file, unchecked.len(), is_stored.then_some(revision)).map_err(about)?;
     let checked = check_changed_copies(unchecked, revision_bump, &restored, rng).await;
     checked.map_err(about)?;
     let index = restored.meta.applied_index;

@@ -10,7 +10,6 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use http::header::CONTENT_TYPE;
 use prost_reflect::DynamicMessage;
-use std::convert::Infallible;
 use std::pin::Pin;
 use tokio::sync::oneshot;
 use tonic::{Status, Streaming};
@@ -36,7 +35,7 @@ pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
             )),
         }
     });
-    let lines = stream::iter(first).chain(rest).map(Ok::<_, Infallible>);
+    let lines = stream::iter(first).chain(rest).map(Ok::<_, !>);
     let content_type = [(CONTENT_TYPE, "application/json")];
     (content_type, Body::from_stream(lines)).into_response()
 }

@@ -21,7 +21,6 @@ use http_body_util::BodyExt as _;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
-use std::convert::Infallible;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_tungstenite::WebSocketStream;
@@ -150,7 +149,7 @@ async fn send_responses(
 /// If `is_single_request` is set, only the first message is passed on.
 async fn forward_requests(
     mut requests: SplitStream<ServerWebSocket>,
-    sender: mpsc::Sender<Result<Bytes, Infallible>>,
+    sender: mpsc::Sender<Result<Bytes, !>>,
     is_single_request: bool,
 ) {
     let mut sender = Some(sender);

@@ -19,7 +19,6 @@ use futures_util::stream;
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::json;
-use std::convert::Infallible;
 
 pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -> Response {
     let (head, body) = request.into_parts();
@@ -205,10 +204,7 @@ impl V2HandlerState {
             let mut watch = watch?;
             let change = watch.next().await?;
             let text = format!("{}\n", event(&api, &change, Visible::Everything));
-            Some((
-                Ok::<_, Infallible>(text),
-                (Some(watch).filter(|_| is_streaming), api),
-            ))
+            Some((Ok::<_, !>(text), (is_streaming.then_some(watch), api)))
         });
         let mut response = json_line_response(StatusCode::OK, &json!(null));
         *response.body_mut() = Body::from_stream(changes);

@@ -12,7 +12,6 @@ use crate::planted::{Bug, planted};
 use crate::preemption;
 use crate::state::{ApplyError, Caller, KeyAndRangeEnd, Op, State};
 use bytes::Bytes;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -216,7 +215,7 @@ impl LockAcquisitionTask {
         let check = permit.clone();
         let changes = (self.api.node.auth_changes()).subscribe(move |state| check(state).is_err());
         let Some(state) = changes.after(0).await else {
-            return pending().await;
+            pending::<!>().await
         };
         (permit(&state).err()).map_or(ApiError::StreamInterrupted, ApiError::from)
     }
@@ -286,9 +285,9 @@ impl LockAcquisitionTask {
     ///
     /// `granted` is the id of that lease. It is `None` if the client supplied its own lease, and then nothing is
     /// renewed. The renewals continue even if the client's auth token expires.
-    async fn renew(&self, entry: &LockQueueEntry, granted: Option<i64>) -> Infallible {
+    async fn renew(&self, entry: &LockQueueEntry, granted: Option<i64>) -> ! {
         let Some(lease) = granted else {
-            return pending().await;
+            pending::<!>().await
         };
         loop {
             sleep(IMPLICIT_LEASE_RENEW_INTERVAL).await;

@@ -186,7 +186,7 @@ impl SigningKey for P521Key {
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
-        let point = p521::ecdsa::VerifyingKey::from(&self.0).to_encoded_point(false);
+        let point = p521::ecdsa::VerifyingKey::from(&self.0).to_sec1_point(false);
         Some(public_key_to_spki(&ECDSA_P521, point))
     }
 

@@ -2,7 +2,7 @@
 //! clients can tell from the file length that a checksum is present.
 
 use sha2::{Digest as _, Sha256};
-use std::io::{self, BufReader, Read, Seek};
+use std::io::{self, BufRead as _, BufReader, Read, Seek};
 
 /// Block size of a backup file, in bytes. The length of a backup, not counting its trailing checksum, is always a
 /// multiple of this size.
@@ -20,10 +20,12 @@ pub(super) fn matches(file: &mut (impl Read + Seek), length: u64) -> io::Result<
     file.rewind()?;
     let mut digest = Sha256::new();
     let content = (&mut *file).take(length - CHECKSUM_BYTES);
-    io::copy(
-        &mut BufReader::with_capacity(READ_BYTES, content),
-        &mut digest,
-    )?;
+    let mut content = BufReader::with_capacity(READ_BYTES, content);
+    while let chunk @ [_, ..] = content.fill_buf()? {
+        let len = chunk.len();
+        digest.update(chunk);
+        content.consume(len);
+    }
     let mut checksum = [0; 32];
     file.read_exact(&mut checksum)?;
     Ok(checksum == *digest.finalize())

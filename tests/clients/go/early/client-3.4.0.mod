@@ -1,6 +1,6 @@
 module gatehouse.test/early
 
-go 1.26.0
+go 1.27.0
 
 require (
 	go.etcd.io/etcd v0.0.0-20190830150955-898bd1351fcf

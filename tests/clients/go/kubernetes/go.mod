@@ -1,6 +1,6 @@
 module gatehouse.test/clients/kubernetes
 
-go 1.26.0
+go 1.27.0
 
 require (
 	gatehouse.test/clients v0.0.0

@@ -78,7 +78,7 @@ fn unusual_jwts() -> Vec<String> {
     let read = |name: &str| std::fs::read(format!("{KEYS}/{name}")).unwrap();
     let signing_key = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
     // Algorithm confusion: a verifier that trusts the token's `alg` would use the public key as an HMAC secret.
-    let public = EncodingKey::from_secret(&read("rsa.pub"));
+    let public = EncodingKey::from_secret(&read("rsa.pub")).unwrap();
     let valid = json!({ "username": "root", "revision": 1 });
     let claims = [
         valid.clone(),

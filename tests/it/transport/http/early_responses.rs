@@ -6,7 +6,6 @@ use bytes::Bytes;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use std::convert::Infallible;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -91,7 +90,7 @@ async fn parts_sent_before_response(address: &str, parts: usize) -> usize {
     let counter = Arc::clone(&sent);
     let frames = (0..parts).map(move |_| {
         counter.fetch_add(1, Ordering::Relaxed);
-        Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[0; 64 << 10])))
+        Ok::<_, !>(Frame::data(Bytes::from_static(&[0; 64 << 10])))
     });
     let body = StreamBody::new(tokio_stream::iter(frames));
     let request = http::Request::post("http://m/v3/nothing").body(body);

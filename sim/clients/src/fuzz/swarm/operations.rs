@@ -23,8 +23,7 @@ impl Generator {
     /// Returns the machine that a call such as MoveLeader names: usually a member that serves.
     pub(super) fn machine(&mut self) -> u64 {
         // A client of Gatehouse has no ID for a machine that was never added.
-        let spare =
-            Some(self.script.plan.cluster.machines()).filter(|_| self.target != Target::Gatehouse);
+        let spare = (self.target != Target::Gatehouse).then(|| self.script.plan.cluster.machines());
         let other = self
             .model
             .learner

@@ -103,7 +103,7 @@ impl<'h> ClusterStabilityTracker<'h> {
                 };
                 self.disturb(
                     (at_us, at_us),
-                    Some(*member).filter(|_| !leader),
+                    (!leader).then_some(*member),
                     Reach::Replication,
                 );
             }

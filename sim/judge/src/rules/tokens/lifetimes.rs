@@ -98,7 +98,7 @@ pub(crate) fn check<'u>(
     let has_limits = pass.evidence.history.header.limits.is_some();
     for used in uses.filter(|used| used.is_allowed || has_limits) {
         let call = pass.evidence.run.call(used.call);
-        let missing_refresh = Some(call).filter(|_| used.is_allowed).and_then(|call| {
+        let missing_refresh = used.is_allowed.then_some(call).and_then(|call| {
             let missing = timeline.check_refreshed(pass, call, findings);
             missing.or_else(|| timeline.check_survives(pass, call))
         });

@@ -352,7 +352,9 @@ impl Checker<'_> {
         let renewals = |in_destination| {
             self.calls(in_destination).filter_map(move |call| {
                 let renews = [ClientRequest::Grant(lease), ClientRequest::Renew(lease)];
-                Some((call, call.acknowledged?)).filter(|_| renews.contains(&call.request))
+                renews
+                    .contains(&call.request)
+                    .then_some((call, call.acknowledged?))
             })
         };
         let valid_until = renewals(false)

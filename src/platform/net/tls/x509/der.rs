@@ -5,7 +5,7 @@
 //! identifiers and dates before 1970, and they reorder the attributes of a name.
 
 use x509_cert::der::asn1::AnyRef;
-use x509_cert::der::{DateTime, Decode as _, Reader as _, SliceReader, Tag, Tagged as _};
+use x509_cert::der::{DateTime, Decode as _, Reader as _, SliceReader, Tag};
 
 pub(super) const BOOLEAN: u8 = 0x01;
 pub(super) const INTEGER: u8 = 0x02;
@@ -29,7 +29,7 @@ pub(super) const fn constructed(number: u8) -> u8 {
 }
 
 /// A list of values that is consumed from the front. As an iterator, it yields the tag and the content of each.
-pub(super) struct Values<'a>(std::iter::Peekable<std::vec::IntoIter<(AnyRef<'a>, &'a [u8])>>);
+pub(super) struct Values<'a>(std::iter::Peekable<std::vec::IntoIter<(u8, &'a [u8])>>);
 
 impl<'a> Values<'a> {
     /// Splits `bytes` into consecutive values.
@@ -38,7 +38,7 @@ impl<'a> Values<'a> {
         let mut values = Vec::new();
         while !reader.is_finished() {
             let encoded = reader.tlv_bytes().ok()?;
-            values.push((AnyRef::from_der(encoded).ok()?, encoded));
+            values.push((split(encoded)?.0, encoded));
         }
         Some(Values(values.into_iter().peekable()))
     }
@@ -55,7 +55,7 @@ impl<'a> Values<'a> {
 
     /// Reads the next value if it has `tag`, and returns it with its tag and length.
     pub(super) fn read_encoded(&mut self, tag: u8) -> Option<&'a [u8]> {
-        Some(self.0.next_if(|(value, _)| value.tag().octet() == tag)?.1)
+        Some(self.0.next_if(|(found, _)| *found == tag)?.1)
     }
 
     /// Reads the next value if it has `tag`, and decodes it with `decode`.
@@ -87,15 +87,21 @@ impl<'a> Iterator for Values<'a> {
     type Item = (u8, &'a [u8]);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (value, _) = self.0.next()?;
-        Some((value.tag().octet(), value.value()))
+        split(self.0.next()?.1)
     }
 }
 
 /// Returns the content of the one value that `bytes` consists of, which must have `tag`.
 pub(super) fn only(bytes: &[u8], tag: u8) -> Option<&[u8]> {
-    let value = AnyRef::from_der(bytes).ok()?;
-    (value.tag().octet() == tag).then_some(value.value())
+    let (found, content) = split(bytes)?;
+    (found == tag).then_some(content)
+}
+
+/// Returns the tag and the content of the one value that `bytes` consists of. Like Go, this rejects a tag of several
+/// bytes.
+fn split(bytes: &[u8]) -> Option<(u8, &[u8])> {
+    let tag = bytes.first().filter(|tag| *tag & 0x1f != 0x1f)?;
+    Some((*tag, AnyRef::from_der(bytes).ok()?.value()))
 }
 
 pub(super) fn boolean(content: &[u8]) -> Option<bool> {
@@ -167,7 +173,7 @@ pub(super) fn text((tag, content): (u8, &[u8])) -> Option<String> {
     let latin_1 = || content.iter().copied().map(char::from).collect();
     let is_printable = |it: &u8| it.is_ascii_alphanumeric() || b" '()+,-./:=?*&".contains(it);
     let is_numeric = |it: &u8| it.is_ascii_digit() || *it == b' ';
-    match Tag::try_from(tag).ok()? {
+    match Tag::from_der(&[tag]).ok()? {
         Tag::Utf8String => String::from_utf8(content.to_vec()).ok(),
         Tag::NumericString => content.iter().all(is_numeric).then(latin_1),
         Tag::PrintableString => content.iter().all(is_printable).then(latin_1),
