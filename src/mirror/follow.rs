@@ -217,16 +217,19 @@ impl<'a> MirrorSession<'a, '_> {
     /// Renews leases, and measures the lag. The batch must be empty.
     async fn poll(&mut self, follower: &mut Follower<'a>) -> Result<(), MirrorError> {
         self.maintain_leases().await?;
-        let measured = Instant::now();
         follower
             .shrinker
             .start_if_grown(self.to, self.settings, &self.target.record);
         let measure = async {
             self.target.read(&[]).await?;
-            Ok(source_header(self.from, self.settings).await?.revision)
+            let began = Instant::now();
+            let newest = source_header(self.from, self.settings).await?.revision;
+            Ok(Measurement { began, newest })
         };
         let poll_ended = self.state.leases.poll_ended(self.to);
-        let (newest, (), ()) = try_join3(measure, poll_ended, follower.shrinker.read()).await?;
+        let (measurement, (), ()) =
+            try_join3(measure, poll_ended, follower.shrinker.read()).await?;
+        let newest = measurement.newest;
         follower.shrinker.finish_if_read(&mut self.target.record);
         self.state.leases.note_source_revision(newest);
         // Writes outside the mirrored range raise the revision without an event.
@@ -250,10 +253,7 @@ impl<'a> MirrorSession<'a, '_> {
                 follower.unsettled.get_or_insert((destination, source));
             }
         }
-        follower.unreported = Some(Measurement {
-            began: measured,
-            newest,
-        });
+        follower.unreported = Some(measurement);
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use crate::planted::{Bug, planted};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time with a lag after which the mirror skips values even if the lag is falling.
+/// Time with a lag by which the mirror skips values even if the lag is falling.
 const LAG_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// Age from which a measurement is too old to be shown.
@@ -22,6 +22,8 @@ pub(super) struct Pace {
     last_lag: i64,
     /// Time of the last measurement without uncopied revisions, or of the watch's start.
     caught_up: Instant,
+    /// Time of the last measurement, or of the watch's start.
+    decided: Instant,
     /// Time and lag of the measurement with which the next warning compares.
     late_since: Option<(Instant, i64)>,
 }
@@ -58,6 +60,7 @@ impl Pace {
             load: Load::default(),
             last_lag: 0,
             caught_up: Instant::now(),
+            decided: Instant::now(),
             late_since: None,
         }
     }
@@ -67,8 +70,10 @@ impl Pace {
         if lag == 0 {
             self.caught_up = Instant::now();
         }
-        let is_too_slow =
-            (1..=lag).contains(&self.last_lag) || self.caught_up.elapsed() >= LAG_TIME_MAX;
+        // The next decision is as far away as the last one, which can be seconds.
+        let interval = std::mem::replace(&mut self.decided, Instant::now()).elapsed();
+        let is_late = lag > 0 && self.caught_up.elapsed() + interval >= LAG_TIME_MAX;
+        let is_too_slow = (1..=lag).contains(&self.last_lag) || is_late;
         self.skips_values = std::mem::take(&mut self.load).needs_skipping() || is_too_slow;
         self.last_lag = lag;
         if lag == 0 && began.elapsed() < MEASUREMENT_AGE_MAX {
