@@ -50,7 +50,7 @@ pub(super) fn load_or_generate(
 fn expiry_time(path: &Path) -> Option<Duration> {
     let pem = pem::parse(std::fs::read(path).ok()?).ok()?;
     let certificate = x509_cert::Certificate::from_der(pem.contents()).ok()?;
-    let validity = certificate.tbs_certificate.validity;
+    let validity = certificate.tbs_certificate().validity();
     Some(validity.not_after.to_unix_duration())
 }
 

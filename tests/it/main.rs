@@ -3,11 +3,6 @@
 //! The simulation build has no sockets, so it contains only the `tidy` checks. Run the other tests with `cargo
 //! test-real`.
 
-#![cfg_attr(
-    not(simulated),
-    expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")
-)]
-
 /// Tests that search the source text for violations of the rules in ARCHITECTURE.md.
 mod tidy;
 

@@ -5,7 +5,7 @@ use crate::platform::{
     Channel, ChannelOptions, Clock, Disk, Keepalive, ServeOptions, bind, blocking, is_unsent,
     random_bytes, random_u64, serve, with_deadline,
 };
-use redb::{Database, ReadableDatabase};
+use redb::{Database, ReadableDatabase, ReadableTable as _};
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, SystemTime};
@@ -103,7 +103,8 @@ async fn database_file_can_be_reopened_only_after_being_closed() {
     drop(database);
     let database = open().unwrap();
     let reading = database.begin_read().unwrap();
-    let value = reading.open_table(table).unwrap().get(1).unwrap().unwrap();
+    let numbers = reading.open_table(table).unwrap();
+    let value = numbers.get(1).unwrap().unwrap();
     assert_eq!(value.value(), 2);
 }
 

@@ -27,14 +27,13 @@ fn new_feature_becomes_available_after_last_member_is_upgraded() {
         GatehouseCluster::start(3, &[OLD_VERSION_FLAG, "--enable-v2", "--bcrypt-cost=4"]);
     let all = EtcdctlRunner::anonymous(&cluster.addresses());
     let put = |address: &str| http_request(address, "PUT /v2/keys/a?value=1", &[], "");
-    for at in 0..3 {
-        let address = cluster.members[at].address();
+    for (at, member) in cluster.members.iter_mut().enumerate() {
+        let address = member.address();
         assert_eq!(versions(&address), ["0.1.0", "0.1.0"]);
         all.run(&format!("put k {at}")).assert_stdout("OK\n");
         let early = put(&address);
         assert_eq!(early.status, 500, "{early:?}");
         assert!(early.body.contains("etcdserver: not capable"), "{early:?}");
-        let member = &mut cluster.members[at];
         assert!(member.terminate().success());
         member.flags.retain(|flag| flag != OLD_VERSION_FLAG);
         member.start();
@@ -70,8 +69,7 @@ fn members_agree_and_keep_their_data_during_a_rolling_upgrade() {
         let client = GrpcTestClient::anonymous(&addresses[0]);
         client.login("root", "rootpw").await.unwrap()
     });
-    for upgraded in 0..3 {
-        let member = &mut cluster.members[upgraded];
+    for (upgraded, member) in cluster.members.iter_mut().enumerate() {
         assert!(member.terminate().success());
         member.start();
         member.wait_until_ready(2);

@@ -6,7 +6,7 @@ use std::fs;
 use std::process::Command;
 use tempfile::TempDir;
 use x509_cert::der::asn1::BitString;
-use x509_cert::der::{Decode as _, Encode as _};
+use x509_cert::der::{Any, Decode as _, Encode as _, Tagged as _};
 
 pub(crate) const P256: &str = "EC -pkeyopt ec_paramgen_curve:P-256";
 /// X.509 extension that makes a certificate valid for 127.0.0.1, the address on which test members listen.
@@ -115,20 +115,18 @@ impl TestCertificateAuthority {
     pub(crate) fn convert_to_version_1(&self, name: &str) {
         let path = self.path(&format!("{name}.crt"));
         let block = pem::parse(fs::read(&path).unwrap()).unwrap();
-        let mut certificate = x509_cert::Certificate::from_der(block.contents()).unwrap();
-        certificate.tbs_certificate.version = x509_cert::Version::V1;
-        certificate.tbs_certificate.extensions = None;
-        fs::write(
-            self.path("signed"),
-            certificate.tbs_certificate.to_der().unwrap(),
-        )
-        .unwrap();
+        let mut certificate = Vec::<Any>::from_der(block.contents()).unwrap();
+        let mut fields: Vec<Any> = certificate[0].decode_as().unwrap();
+        // These are the version and the extensions.
+        fields.retain(|field| !field.tag().is_context_specific());
+        certificate[0] = Any::encode_from(&fields).unwrap();
+        fs::write(self.path("signed"), fields.to_der().unwrap()).unwrap();
         self.openssl(&format!(
             "dgst -{} -sign ca.key -out signature signed",
             self.digest
         ));
-        certificate.signature =
-            BitString::from_bytes(&fs::read(self.path("signature")).unwrap()).unwrap();
+        let signature = BitString::from_bytes(&fs::read(self.path("signature")).unwrap()).unwrap();
+        certificate[2] = Any::encode_from(&signature).unwrap();
         let block = pem::Pem::new("CERTIFICATE", certificate.to_der().unwrap());
         fs::write(path, pem::encode(&block)).unwrap();
     }

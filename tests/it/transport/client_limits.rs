@@ -412,14 +412,11 @@ fn grant_is_refused_if_its_role_would_not_fit_into_a_snapshot() {
     EtcdctlRunner::anonymous(&address)
         .run("role add large")
         .assert_contains("created");
-    assert_eq!(
-        [b'a', b'b', b'c'].map(grant),
-        [None, None, too_large.clone()]
-    );
+    assert_eq!(b"abc".map(grant), [None, None, too_large.clone()]);
     assert!(member.terminate().success());
     member.start();
     member.wait_until_ready(2);
-    assert_eq!([b'c', b'a'].map(grant), [too_large, None]);
+    assert_eq!(b"ca".map(grant), [too_large, None]);
     let revoke = pb::AuthRoleRevokePermissionRequest {
         role: name(),
         key: key(b'a'),
