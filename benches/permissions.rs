@@ -47,7 +47,7 @@ impl PermissionFixture {
             range: range(at),
         };
         let user = UserRecord {
-            roles: ["tenants"].into_iter().collect(),
+            roles: ["tenants".into()].into_iter().collect(),
             ..UserRecord::default()
         };
         let image = PersistedStateRecords {

@@ -3,8 +3,6 @@
 //! The crate needs `protoc` to build, so this is a separate test target: `cargo test-real --features etcd-client --test
 //! etcd_client`.
 
-#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
 /// Harness that runs members as child processes.
 #[path = "../it/support/harness.rs"]
 #[expect(
