@@ -27,6 +27,8 @@ const UNANSWERED_REQUESTS_MAX: u64 = 3;
 /// A measurement of the lag.
 #[derive(Clone, Copy)]
 struct Measurement {
+    /// Start of the poll.
+    polled: Instant,
     began: Instant,
     /// The source's revision after `began`.
     newest: i64,
@@ -216,6 +218,7 @@ impl<'a> MirrorSession<'a, '_> {
 
     /// Renews leases, and measures the lag. The batch must be empty.
     async fn poll(&mut self, follower: &mut Follower<'a>) -> Result<(), MirrorError> {
+        let polled = Instant::now();
         self.maintain_leases().await?;
         follower
             .shrinker
@@ -224,7 +227,11 @@ impl<'a> MirrorSession<'a, '_> {
             self.target.read(&[]).await?;
             let began = Instant::now();
             let newest = source_header(self.from, self.settings).await?.revision;
-            Ok(Measurement { began, newest })
+            Ok(Measurement {
+                polled,
+                began,
+                newest,
+            })
         };
         let poll_ended = self.state.leases.poll_ended(self.to);
         let (measurement, (), ()) =
@@ -272,11 +279,16 @@ impl<'a> MirrorSession<'a, '_> {
 
     /// Reports the latest measurement, unless that has been done, and decides whether to skip values.
     fn report_lag(&mut self, follower: &mut Follower<'_>) {
-        let Some(Measurement { began, newest }) = follower.unreported.take() else {
+        let Some(Measurement {
+            polled,
+            began,
+            newest,
+        }) = follower.unreported.take()
+        else {
             return;
         };
         let lag = self.lag(follower, newest);
-        follower.pace.measured(lag, began);
+        follower.pace.measured(lag, began, polled.elapsed());
         if follower.pace.take_warning() {
             let reason = "the keys change faster than they can be copied";
             (self.state.report)(MirrorReport::TooSlow(reason));

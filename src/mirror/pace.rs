@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time with a lag by which the mirror skips values even if the lag is falling.
-const LAG_TIME_MAX: Duration = Duration::from_secs(4);
+const LAG_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Age from which a measurement is too old to be shown.
 pub const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
@@ -22,8 +22,6 @@ pub(super) struct Pace {
     last_lag: i64,
     /// Time of the last measurement without uncopied revisions, or of the watch's start.
     caught_up: Instant,
-    /// Time of the last measurement, or of the watch's start.
-    decided: Instant,
     /// Time and lag of the measurement with which the next warning compares.
     late_since: Option<(Instant, i64)>,
 }
@@ -60,19 +58,17 @@ impl Pace {
             load: Load::default(),
             last_lag: 0,
             caught_up: Instant::now(),
-            decided: Instant::now(),
             late_since: None,
         }
     }
 
-    /// Records a measurement that began at `began`, and found `lag` uncopied revisions.
-    pub(super) fn measured(&mut self, lag: i64, began: Instant) {
+    /// Records a measurement that began at `began`, and found `lag` uncopied revisions. `round` is the time since its
+    /// poll began, which is about the time until the next decision.
+    pub(super) fn measured(&mut self, lag: i64, began: Instant, round: Duration) {
         if lag == 0 {
             self.caught_up = Instant::now();
         }
-        // The next decision is as far away as the last one, which can be seconds.
-        let interval = std::mem::replace(&mut self.decided, Instant::now()).elapsed();
-        let is_late = lag > 0 && self.caught_up.elapsed() + interval >= LAG_TIME_MAX;
+        let is_late = lag > 0 && self.caught_up.elapsed() + round >= LAG_TIME_MAX;
         let is_too_slow = (1..=lag).contains(&self.last_lag) || is_late;
         self.skips_values = std::mem::take(&mut self.load).needs_skipping() || is_too_slow;
         self.last_lag = lag;
@@ -87,5 +83,22 @@ impl Pace {
     pub(super) fn take_warning(&mut self) -> bool {
         let due = (self.late_since).take_if(|(since, _)| since.elapsed() >= WARNING_INTERVAL);
         due.is_some_and(|(_, earlier)| self.last_lag >= earlier)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_lag_makes_the_mirror_skip_values_only_if_the_next_decision_would_be_late() {
+        let skips = |(lag_s, round_s)| {
+            let mut pace = Pace::new();
+            pace.caught_up -= Duration::from_secs(lag_s);
+            pace.measured(1, Instant::now(), Duration::from_secs(round_s));
+            pace.skips_values
+        };
+        let cases = [(2, 1), (3, 1), (4, 1), (3, 3)];
+        assert_eq!(cases.map(skips), [false, false, true, true]);
     }
 }

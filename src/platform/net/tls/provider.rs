@@ -162,12 +162,8 @@ fn verify_p384(key: &[u8], hash: &[u8], signature: &[u8]) -> signature::Result<(
 }
 
 fn verify_p521(key: &[u8], hash: &[u8], signature: &[u8]) -> signature::Result<()> {
-    // The crate rejects a hash as short as SHA-256, which is what `openssl` uses by default. ECDSA reads the hash as a
-    // big-endian integer, so leading zeros do not change it.
-    let mut padded = vec![0; SHA512.output_len().saturating_sub(hash.len())];
-    padded.extend(hash);
     let signature = p521::ecdsa::Signature::from_der(signature)?;
-    p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&padded, &signature)
+    p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(hash, &signature)
 }
 
 #[derive(Clone)]
