@@ -26,6 +26,9 @@ const ORACLE_DIR: &str = concat!(
 );
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/certificates.md");
 
+/// The release of Go that builds etcd 3.6 and 3.7. Go 1.27 has other rules for names.
+const GO_OF_ETCD: &str = "go1.26.12";
+
 const CASES_DEFAULT: usize = 500;
 /// Maximum number of disagreements that a failure prints.
 const PRINTED_MAX: usize = 20;
@@ -39,6 +42,8 @@ fn generated_certificate_chains_get_the_same_verdict_as_in_go() {
     let cluster = start_member(directory.path());
     let member = &cluster.members[0];
     let mut oracle = Command::new("go")
+        .env("GOTOOLCHAIN", GO_OF_ETCD)
+        .env_remove("GOROOT")
         .args(["-C", ORACLE_DIR, "run", "."])
         .arg(format!("-directory={}", directory.path().display()))
         .arg(format!("-manual={MANUAL}"))

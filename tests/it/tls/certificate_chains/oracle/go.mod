@@ -1,3 +1,3 @@
 module gatehouse.test/chains
 
-go 1.27.0
+go 1.26.0
