@@ -206,6 +206,13 @@ impl Deadlines {
         }
     }
 
+    /// Returns the deadline of a call whose token may be overdue. `docs/design.md`: it "waits for the token's expiry or
+    /// for a report".
+    pub(crate) fn idle_token_due(&self, member: u64, sent_us: u64) -> u64 {
+        let response = self.response(member);
+        response.due_after(response.unstable.last_until(sent_us), self.token_grace_us)
+    }
+
     /// Whether any fault was active from `from_us` to `to_us`, or `member` was not part of the running cluster.
     pub(crate) fn has_fault(&self, member: u64, from_us: u64, to_us: u64) -> bool {
         let mut absences = self.absences.iter().filter(|it| it.member == Some(member));

@@ -117,10 +117,8 @@ impl<'h> AnswerChecker<'h> {
             waiting_us = self.waiting_ms(call).saturating_mul(1_000);
             due_us = response.due_after(call.sent_us, waiting_us);
         }
-        // `docs/design.md`: a call with an overdue token "waits for the token's expiry or for a report".
         if self.may_have_idle_token(call, call.sent_us) {
-            let calm_from_us = response.unstable.last_until(call.sent_us);
-            due_us = due_us.max(response.due_after(calm_from_us, self.deadlines.token_grace_us));
+            due_us = due_us.max(self.deadlines.idle_token_due(call.member, call.sent_us));
         }
         if !response.is_calm(call.sent_us, end_us.min(due_us)) {
             due_us = due_us.max(self.due_after_disturbance(call, waiting_us));

@@ -2,7 +2,7 @@
 
 use super::queues::{acquire_target, is_unknown_to_member};
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::property::Property;
 use crate::record::{Outcome, place_key, words};
 use crate::report::coverage::Rule;
@@ -23,6 +23,11 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
         // A fault can lose the proposal of the key. The call then has no place in the queue before its entry.
         let is_calm = response.is_calm(call.sent_us, call.ended_us);
         let since_us = joined_us.filter(|at_us| !response.is_calm(call.sent_us, *at_us));
+        // Nor has it one while it waits for the decision about its token.
+        let token_due_us = evidence.deadlines.idle_token_due(call.member, call.sent_us);
+        let admitted_us = token_due_us.min(joined_us.unwrap_or(u64::MAX));
+        let is_idle = admitted_us > call.sent_us && may_have_idle_token(evidence, call);
+        let since_us = since_us.max(is_idle.then_some(admitted_us));
         let turn_us = turn_us(pass, call).map(|at_us| at_us.max(since_us.unwrap_or(0)));
         let due_us = turn_us.map(|turn_us| {
             response
@@ -47,6 +52,18 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
             findings.violation(call.ended, Property::P19, &sentence, vec![call.number]);
         }
     }
+}
+
+/// Whether `call` has a simple token that its member has not accepted within the last lifetime.
+fn may_have_idle_token(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
+    let ttl_us = evidence.history.header.tokens.ttl_ms.saturating_mul(1_000);
+    let is_recent_use = |other: &ClientCall<'_>| {
+        (other.member, Some(other.token.unwrap_or(other.number))) == (call.member, call.token)
+            && other.reply().is_some()
+            && other.sent < call.sent
+            && call.sent_us.saturating_sub(other.sent_us) <= ttl_us
+    };
+    call.token.is_some() && !call.has_jwt && !evidence.run.calls.values().any(is_recent_use)
 }
 
 /// Returns the time from which no other key led the queue of `call` until the call ended.
