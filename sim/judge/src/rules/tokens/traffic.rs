@@ -24,19 +24,10 @@ pub(crate) fn check(
     }
 }
 
-/// A new cluster may begin with an empty refresh, which gives its history an id. Each initial member may then have proposed one.
+/// Each initial member may propose one empty refresh, to give the history of a new cluster an id. The member cannot know
+/// whether another command will reach the log first.
 fn check_no_empty_entry(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
-    let mut commands = pass
-        .evidence
-        .log
-        .entries()
-        .filter(|it| it.applied.request_id != 0);
-    let mut allowed = match commands.next() {
-        Some(first) if first.applied.kind == "token-refresh" => {
-            pass.evidence.history.header.members
-        }
-        _ => 0,
-    };
+    let mut allowed = pass.evidence.history.header.members;
     for entry in pass.evidence.log.entries() {
         let (kind, index) = (entry.applied.kind.as_str(), entry.applied.index);
         if matches!(kind, "token-refresh" | "token-expire") && entry.applied.tokens.is_empty() {

@@ -339,8 +339,12 @@ fn each_member_may_refresh_a_token_once_in_a_quarter_of_its_ttl() {
 }
 
 #[test]
-fn token_refresh_must_name_a_token() {
+fn token_refresh_must_name_a_token_except_once_for_each_member() {
     let (mut script, ..) = logged_in(rules());
+    for _ in 0..script.history().header.members {
+        script.refresh(&[]);
+    }
+    assert_passes(&script.history());
     script.refresh(&[]);
     assert_violates(&script.history(), "P17", &[], &["names no token"]);
 }
