@@ -340,13 +340,21 @@ fn each_member_may_refresh_a_token_once_in_a_quarter_of_its_ttl() {
 
 #[test]
 fn token_refresh_must_name_a_token_except_once_for_each_member() {
-    let (mut script, ..) = logged_in(rules());
-    for _ in 0..script.history().header.members {
-        script.refresh(&[]);
-    }
-    assert_passes(&script.history());
-    script.refresh(&[]);
-    assert_violates(&script.history(), "P17", &[], &["names no token"]);
+    let with_empty_refreshes = |count| {
+        let (mut script, ..) = logged_in(rules());
+        for _ in 0..count {
+            script.refresh(&[]);
+        }
+        script.history()
+    };
+    let members = with_empty_refreshes(0).header.members;
+    assert_passes(&with_empty_refreshes(members));
+    assert_violates(
+        &with_empty_refreshes(members + 1),
+        "P17",
+        &[],
+        &["names no token"],
+    );
 }
 
 #[test]
