@@ -24,6 +24,9 @@ const DUPLICATE_WATCH_IDS: [i64; 3] = [7, 8, 9];
 /// Watch ID of responses that apply to all watches on a stream, such as the response to a progress request.
 const STREAM_WIDE_WATCH_ID: i64 = -1;
 
+/// End of the error of a stream whose token has been invalidated, has expired, or has lost its signing key.
+const NEEDS_NEW_TOKEN: &str = "open it again with a new token";
+
 /// Number of progress requests sent by a watch that has the `progress` option.
 const PROGRESS_REQUESTS: u32 = 8;
 
@@ -207,11 +210,9 @@ pub(super) async fn next_create_response(
 
 /// Converts the error of a stream that ends before its watch is created.
 pub(super) fn as_rejection(status: Status) -> Status {
-    match cause_of_new_login(&status) {
-        Some(cause @ Refusal::InvalidToken) => {
-            Status::unauthenticated(format!("etcdserver: {}", cause.text()))
-        }
-        _ => status,
+    match status.code() == Code::Unavailable && status.message().ends_with(NEEDS_NEW_TOKEN) {
+        true => Status::unauthenticated(format!("etcdserver: {}", Refusal::InvalidToken.text())),
+        false => status,
     }
 }
 
@@ -286,7 +287,7 @@ pub(super) fn auth_error(status: &Status) -> Option<Text> {
     let is_about_auth = matches!(
         status.code(),
         Code::PermissionDenied | Code::Unauthenticated
-    ) || status.message().ends_with("open it again with a new token")
+    ) || status.message().ends_with(NEEDS_NEW_TOKEN)
         || cause_of_new_login(status).is_some()
         || matches!(
             Refusal::from_message(status.message()),

@@ -88,11 +88,7 @@ impl Plan {
             + 2 * limits.commit_ms
             + 2 * self.apply_ms(self.total_work());
         limits.maintenance_ms = self.maintenance_ms(trip_ms, batch_ms);
-        limits.copy_ms = self.mirror.as_ref().map_or(0, |mirror| {
-            let transactions = (MovingClient::KEYS * mirror.clients.len() as u64)
-                .div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
-            transactions * COPY_ROUND_TRIPS * (trip_ms + backlog_ms)
-        });
+        limits.copy_ms = self.copy_ms(|mirror| MovingClient::KEYS * mirror.clients.len() as u64);
         // A slow CPU is no excuse, because the leader waits for a member that applies a large deletion.
         limits.renewal_ms = limits
             .renewal_ms
@@ -109,6 +105,16 @@ impl Plan {
             .unwrap_or(&TIMEOUT_MS);
         limits.timeout_ms = timeouts_ms.into_iter().fold(TIMEOUT_MS, u64::min);
         limits
+    }
+
+    /// Returns the time that the plan's mirror may take to copy the given number of `keys`, or 0 without a mirror.
+    pub fn copy_ms(&self, keys: impl FnOnce(&MirrorSpec) -> u64) -> u64 {
+        self.mirror.as_ref().map_or(0, |mirror| {
+            let transactions = keys(mirror).div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
+            let trip_ms = self.round_trip_ms().max(2);
+            let syncs_ms = SYNCS_PER_BATCH * self.sync_ms().max(DEFAULT_SYNC_MS);
+            transactions * COPY_ROUND_TRIPS * (trip_ms + self.backlog_ms(trip_ms, syncs_ms))
+        })
     }
 
     /// Returns how often in a row the network can lose a segment.

@@ -55,6 +55,8 @@ pub(super) struct MirrorContext {
     pub(super) evidence: Mutex<MirrorEvidence>,
     pub(super) mirror_faults: Mutex<ProcessFaults>,
     pub(super) last_report: Mutex<QuietMoment>,
+    /// Time that the first comparison may need for the keys that never change.
+    pub(super) idle_copy: Duration,
     /// Time of the last report of the first comparison that was not killed.
     pub(super) first_compared: OnceLock<Duration>,
     /// Time at which the simulator began to enable authentication.

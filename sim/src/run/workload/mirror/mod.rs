@@ -54,6 +54,7 @@ impl Workload for MirrorWorkload {
         let (plan, seed) = (&run.plan, run.seed);
         let context = Arc::new(MirrorContext {
             spec: plan.mirror.clone().expect("the plan has a mirror"),
+            idle_copy: Duration::from_millis(plan.copy_ms(|it| it.idle_keys.unwrap_or(0))),
             clusters: [start_cluster(&run, 2).await, start_cluster(&run, 3).await],
             recorder: run.recorder,
             evidence: Mutex::default(),
@@ -104,9 +105,11 @@ impl Workload for MirrorWorkload {
         let mut evidence = std::mem::take(&mut *context.evidence());
         if context.exit.get().is_none() {
             let calm = progress::calm_period(&context.spec);
-            // `docs/moving.md`: the mirror "first compares all keys". That may take as long as after a restart.
+            // `docs/moving.md`: the mirror "first compares all keys". That may take as long as after a restart, and
+            // "two to seven round trips" for each transaction of idle keys.
             let compared = context.first_compared.get().unwrap_or(&Duration::MAX);
-            let compared = (self.start + progress::RECOVERY_TIME).min(*compared);
+            let allowed = calm.start.max(progress::RECOVERY_TIME) + context.idle_copy;
+            let compared = (self.start + allowed).min(*compared);
             evidence.calm = compared.max(self.start + calm.start)..self.start + calm.end;
         }
         context.recorder.add_records(evidence.into_records());
