@@ -68,14 +68,14 @@ fn extend_timeouts(plan: &mut Plan, response_ms: u64) {
         .sum();
     // The additional quarter covers clock drift.
     let least_ms = END_MS_MAX.min(response_ms * 5 / 4 + delays_ms);
-    // A client may spend all attempts of every step on a machine that stays silent, or that only a later step heals.
-    let has_silent_machine = plan.faults.iter().any(|it| {
+    // A client may spend all attempts of every step on a machine that stays silent, or in a fault without a fixed end.
+    let may_use_all_attempts = plan.faults.iter().any(|it| {
         matches!(
             it.kind,
             FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. }
         ) || it.kind.lasts() && it.when.for_ms.is_none()
     }) || plan.cluster.spares > 0;
-    plan.limit_ms = match has_silent_machine {
+    plan.limit_ms = match may_use_all_attempts {
         true => TIME_MS_MAX,
         false => plan.limit_ms * least_ms.max(TIMEOUT_MS) / TIMEOUT_MS,
     };

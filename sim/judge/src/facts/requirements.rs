@@ -29,6 +29,10 @@ pub(crate) enum CallAuthorisationCategory {
 }
 
 impl CallAuthorisationCategory {
+    pub(crate) fn takes_token(op: &Op) -> bool {
+        !matches!(Self::of(op), Self::Unauthenticated)
+    }
+
     pub(crate) fn of(op: &Op) -> CallAuthorisationCategory {
         match op {
             _ if op.is_data() => CallAuthorisationCategory::KeyValue,

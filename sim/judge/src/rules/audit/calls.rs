@@ -72,7 +72,8 @@ fn first_record(
         Outcome::Ok(_) => None,
         Outcome::Refused { code, message }
             if !is_inconclusive(call.op, code, message)
-                && let Some(refusal) = Refusal::from_message(message) =>
+                && let Some(refusal) = Refusal::from_message(message)
+                && !may_end_kept_stream(evidence, call, refusal) =>
         {
             Some(refusal)
         }
@@ -99,6 +100,25 @@ fn first_record(
         record.require_present("index");
     }
     Some(record)
+}
+
+/// Whether the member may have ended the stream of the client's earlier watches for their JWT, before it read `call`.
+fn may_end_kept_stream(
+    evidence: &GatehouseFacts<'_>,
+    call: &ClientCall<'_>,
+    refusal: Refusal,
+) -> bool {
+    let is_earlier_watch = |other: &ClientCall<'_>| {
+        (other.client, other.member, other.token) == (call.client, call.member, call.token)
+            && other.sent < call.sent
+            && other.op.is_watch()
+            && other.has_left_watch()
+    };
+    refusal == Refusal::InvalidToken
+        && call.op.is_watch()
+        && call.has_jwt
+        && call.served.is_none()
+        && evidence.run.calls.values().any(is_earlier_watch)
 }
 
 /// Returns the record that allowed a RangeStream that later ended with an error.

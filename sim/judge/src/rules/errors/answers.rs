@@ -3,6 +3,7 @@
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::gatehouse::deadlines::Deadlines;
+use crate::facts::requirements::CallAuthorisationCategory;
 use crate::facts::timeline::{Timeline, events};
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::{
@@ -77,7 +78,11 @@ pub(crate) fn check(
                 );
             }
         };
-        if let Some(login) = call.reply().map(|_| call.token.unwrap_or(call.number)) {
+        if call.reply().is_some() {
+            let used = call
+                .token
+                .filter(|_| CallAuthorisationCategory::takes_token(call.op));
+            let login = used.unwrap_or(call.number);
             checker
                 .token_uses_us
                 .insert((login, call.member), call.sent_us);

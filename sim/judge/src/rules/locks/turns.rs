@@ -3,6 +3,7 @@
 use super::queues::{acquire_target, is_unknown_to_member};
 use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
+use crate::facts::requirements::CallAuthorisationCategory;
 use crate::property::Property;
 use crate::record::{Outcome, place_key, words};
 use crate::report::coverage::Rule;
@@ -54,16 +55,20 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
     }
 }
 
-/// Whether `call` has a simple token that its member has not accepted within the last lifetime.
+/// Whether `call` has a simple token that is older than a lifetime, and that its member has not accepted within the last.
 fn may_have_idle_token(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
     let ttl_us = evidence.history.header.tokens.ttl_ms.saturating_mul(1_000);
-    let is_recent_use = |other: &ClientCall<'_>| {
-        (other.member, Some(other.token.unwrap_or(other.number))) == (call.member, call.token)
-            && other.reply().is_some()
-            && other.sent < call.sent
-            && call.sent_us.saturating_sub(other.sent_us) <= ttl_us
+    let is_recent = |other: &&ClientCall<'_>| {
+        other.sent < call.sent && call.sent_us.saturating_sub(other.sent_us) <= ttl_us
     };
-    call.token.is_some() && !call.has_jwt && !evidence.run.calls.values().any(is_recent_use)
+    let is_login_or_use = |other: &ClientCall<'_>| {
+        call.token == Some(other.number)
+            || (other.member, other.token) == (call.member, call.token)
+                && other.reply().is_some()
+                && CallAuthorisationCategory::takes_token(other.op)
+    };
+    let mut recent = evidence.run.calls.values().filter(is_recent);
+    call.token.is_some() && !call.has_jwt && !recent.any(is_login_or_use)
 }
 
 /// Returns the time from which no other key led the queue of `call` until the call ended.

@@ -81,7 +81,7 @@ impl Workload for MirrorWorkload {
 
     async fn heal(&mut self) {
         let catching_up = self.clients.spawn(catch_up(Arc::clone(&self.context)));
-        let caught_up = timeout(CATCH_UP_LIMIT, catching_up).await;
+        let caught_up = timeout(CATCH_UP_LIMIT + self.context.idle_copy, catching_up).await;
         let sentence = match (self.context.exit.get(), caught_up) {
             (Some(reason), _) => format!("the mirror exited: {reason}"),
             (None, Err(_)) => {
