@@ -57,7 +57,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         ),
         ("audit-log/a", &["restarts from its disk"]),
         ("journal-unsynced", &["fault: power of n"]),
-        ("auth-index-not-atomic", &["had another state"]),
+        ("auth-index-not-atomic", &["before its restart"]),
         ("watch-event-duplicated", &["txn of"]),
         ("key-rotation/a", &["reloads its JWT key files"]),
         ("key-rotation/d", &["JWT key file"]),
@@ -109,11 +109,26 @@ fn race_names_the_cause_in_at_most_nine_lines() {
 #[cfg(feature = "all-bugs")]
 #[test]
 fn race_of_a_providers_token_has_the_deletion_of_its_user() {
-    let cell = gatehouse_sim::matrix::Cell::named(
-        "status--user-deleted--leader--after--provider--grpc--unbounded",
-    );
-    let mut plan = cell.unwrap().plan();
-    plan.bug = Some("provider-token/c".to_owned());
+    let text = "version = 1
+        name = 'deleted-user'
+        bug = 'provider-token/c'
+        cluster = { members = 1, signed_tokens = { method = 'EdDSA', key_files = { rotations = 0 } } }
+        liveness = { user = 'root', password = 'root-1' }
+        setup = [
+          { do = 'user-add', user = 'root', password = 'root-1' },
+          { do = 'grant-role', user = 'root', role = 'root' },
+          { do = 'user-add', user = 'alice', password = 'alice-1' },
+          { do = 'auth-enable' },
+        ]
+        [[client]]
+        name = 'admin'
+        steps = [
+          { do = 'login', user = 'root', password = 'root-1' },
+          { do = 'auth-status', issue = { provider = true, ttl_s = 300, user = 'alice' }, session = 'alice' },
+          { do = 'user-delete', user = 'alice' },
+          { do = 'leases', session = 'alice' },
+        ]";
+    let plan: gatehouse_clients::plan::Plan = toml::from_str(text).unwrap();
     let run = run(&plan.into(), 1, &RunOptions::default());
     let lines = race(&run.history, &run.verdict);
     assert!(lines.concat().contains("user-delete alice"), "{lines:#?}");
