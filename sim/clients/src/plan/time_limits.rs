@@ -59,14 +59,10 @@ const NEGLIGIBLE: f64 = 1e-8;
 impl Plan {
     /// Returns the times that a correct Gatehouse may take in this plan.
     pub fn time_limits(&self) -> TimeLimits {
-        let (trip_ms, peak) = (self.round_trip_ms().max(2), self.peak_work());
-        let syncs_ms = SYNCS_PER_BATCH * self.sync_ms().max(DEFAULT_SYNC_MS);
+        let (trip_ms, syncs_ms, peak) = (self.trip_ms(), self.syncs_ms(), self.peak_work());
         // A batch applies the calls in flight, and takes a step of maintenance of twice that size.
         let batch_ms = syncs_ms + 3 * self.apply_ms(peak);
-        let (extra_ms, backlog_ms) = (
-            self.extra_round_trips() * trip_ms,
-            self.backlog_ms(trip_ms, syncs_ms),
-        );
+        let (extra_ms, backlog_ms) = (self.extra_round_trips() * trip_ms, self.backlog_ms());
         let unread_ms = self
             .located_steps()
             .filter_map(|(_, step)| step.when.unread_ms)
@@ -111,10 +107,18 @@ impl Plan {
     pub fn copy_ms(&self, keys: impl FnOnce(&MirrorSpec) -> u64) -> u64 {
         self.mirror.as_ref().map_or(0, |mirror| {
             let transactions = keys(mirror).div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
-            let trip_ms = self.round_trip_ms().max(2);
-            let syncs_ms = SYNCS_PER_BATCH * self.sync_ms().max(DEFAULT_SYNC_MS);
-            transactions * COPY_ROUND_TRIPS * (trip_ms + self.backlog_ms(trip_ms, syncs_ms))
+            transactions * COPY_ROUND_TRIPS * (self.trip_ms() + self.backlog_ms())
         })
+    }
+
+    /// Returns the time that the limits allow for one round trip.
+    fn trip_ms(&self) -> u64 {
+        self.round_trip_ms().max(2)
+    }
+
+    /// Returns the time that the limits allow for the disk syncs of one batch.
+    fn syncs_ms(&self) -> u64 {
+        SYNCS_PER_BATCH * self.sync_ms().max(DEFAULT_SYNC_MS)
     }
 
     /// Returns how often in a row the network can lose a segment.
@@ -129,7 +133,7 @@ impl Plan {
     }
 
     /// Returns the time for which an entry can wait behind those of other calls, and of leases that expire together.
-    fn backlog_ms(&self, trip_ms: u64, syncs_ms: u64) -> u64 {
+    fn backlog_ms(&self) -> u64 {
         // Behind heartbeats that fill the link, the queue has no bound.
         if !self.carries_heartbeats() {
             return self.limit_ms;
@@ -147,8 +151,8 @@ impl Plan {
                 .get(limit)
                 .map_or(0, |at_once| entries / (*at_once).max(1) as u64)
         };
-        rounds("inflight_appends") * (trip_ms + syncs_ms)
-            + (rounds("events_per_wake") + rounds("apply_batch_bytes")) * syncs_ms
+        rounds("inflight_appends") * (self.trip_ms() + self.syncs_ms())
+            + (rounds("events_per_wake") + rounds("apply_batch_bytes")) * self.syncs_ms()
             + 2 * self.transfer_ms(work)
     }
 

@@ -159,6 +159,16 @@ pub(crate) struct ClientCallTable<'h> {
 const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
 impl<'h> ClientCallTable<'h> {
+    /// Returns the watch calls that used the stream of `call` before it, oldest first.
+    pub(crate) fn earlier_watches(
+        &self,
+        call: &ClientCall<'_>,
+    ) -> impl Iterator<Item = &ClientCall<'h>> {
+        let stream = (call.client, call.member, call.token);
+        let earlier = self.calls.values().take_while(|it| it.number < call.number);
+        earlier.filter(move |it| it.op.is_watch() && (it.client, it.member, it.token) == stream)
+    }
+
     /// Collects the calls of a well-formed history.
     pub(crate) fn read(timeline: &Timeline<'h>) -> ClientCallTable<'h> {
         let mut calls = timeline.calls_in_order().peekable();

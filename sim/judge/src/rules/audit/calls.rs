@@ -108,17 +108,14 @@ fn may_end_kept_stream(
     call: &ClientCall<'_>,
     refusal: Refusal,
 ) -> bool {
-    let is_earlier_watch = |other: &ClientCall<'_>| {
-        (other.client, other.member, other.token) == (call.client, call.member, call.token)
-            && other.sent < call.sent
-            && other.op.is_watch()
-            && other.has_left_watch()
-    };
     refusal == Refusal::InvalidToken
         && call.op.is_watch()
         && call.has_jwt
         && call.served.is_none()
-        && evidence.run.calls.values().any(is_earlier_watch)
+        && evidence
+            .run
+            .earlier_watches(call)
+            .any(ClientCall::has_left_watch)
 }
 
 /// Returns the record that allowed a RangeStream that later ended with an error.

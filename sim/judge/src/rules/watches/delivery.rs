@@ -221,17 +221,8 @@ impl WatchChecker {
     ) -> bool {
         let reached = pass.evidence.applied_indices.max_during(call);
         // A kept stream can still have the watch of the client's previous call, whose cancellation is on its way.
-        let earlier = pass
-            .evidence
-            .run
-            .calls
-            .values()
-            .take_while(|it| it.number < call.number);
-        let stream = (call.client, call.member, call.token);
-        let previous = earlier
-            .filter(|it| it.op.is_watch() && (it.client, it.member, it.token) == stream)
-            .last()
-            .filter(|it| it.has_left_watch());
+        let previous = pass.evidence.run.earlier_watches(call).last();
+        let previous = previous.filter(|it| it.has_left_watch());
         let twins = self.open.iter().filter(|it| match it.is_twin {
             true => it.call == call.number,
             false => previous.is_some_and(|previous| previous.number == it.call),
