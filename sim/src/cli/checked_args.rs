@@ -13,7 +13,7 @@ use gatehouse_sim::plan::{Plan, select_bugs};
 use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::run::log_lines;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Default report directory, where histories are stored.
@@ -149,6 +149,15 @@ impl ValidatedArgs {
             inspect_at: None,
             loop_limit: None,
             etcd: self.etcd.clone(),
+            plan_file: None,
+        }
+    }
+
+    /// Like [`Self::options`], for the plan in `file`, which may also be the name of a built-in plan.
+    pub(crate) fn options_for(&self, file: &Path, bug: Option<Bug>) -> RunOptions {
+        RunOptions {
+            plan_file: Some(file.canonicalize().as_deref().unwrap_or(file).into()),
+            ..self.options(bug)
         }
     }
 

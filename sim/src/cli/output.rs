@@ -66,6 +66,8 @@ struct RunJsonLine<'r> {
     cpu_ms: Option<u128>,
     #[serde(skip_serializing_if = "Option::is_none")]
     plan_hash: Option<&'r str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan_file: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     general: bool,
 }
@@ -90,11 +92,12 @@ pub(crate) fn json_run(
     json_line(out, &line)
 }
 
-/// Returns the line of [`json_run`] for a file of results, which also has the CPU time and the plan's hash.
+/// Returns the line of [`json_run`] for a file of results, which also has the CPU time, and the plan's hash and file.
 pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Result<Vec<u8>> {
     let (mut bytes, mut line) = (Vec::new(), run_line(run, history));
     line.cpu_ms = Some(run.notes.cpu_time.as_millis());
     line.plan_hash = run.history.header.plan_hash.as_deref();
+    line.plan_file = (run.notes.plan_file.as_ref()).map(|it| it.display().to_string());
     json_line(&mut bytes, &line).map(|()| bytes)
 }
 
@@ -136,6 +139,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         answer: run.notes.cell_answer,
         cpu_ms: None,
         plan_hash: None,
+        plan_file: None,
         general: run.history.header.general,
     }
 }

@@ -20,7 +20,6 @@ pub(crate) struct ReportDirectory {
     directory: PathBuf,
     seen: BTreeSet<(String, Option<&'static str>)>,
     written: BTreeSet<PathBuf>,
-    failed: BTreeSet<(String, Option<&'static str>, String)>,
 }
 
 impl ReportDirectory {
@@ -39,7 +38,6 @@ impl ReportDirectory {
             directory,
             seen: BTreeSet::new(),
             written: BTreeSet::new(),
-            failed: BTreeSet::new(),
         })
     }
 
@@ -50,13 +48,6 @@ impl ReportDirectory {
         run: &FinishedRun,
     ) -> Result<Option<PathBuf>, HistoryError> {
         let history = self.store_history(run)?;
-        // The pass of one plan must not hide the failure of another plan with the same name.
-        let name = (run.scenario.clone(), run.bug, run.name());
-        if run.verdict.kind != VerdictKind::Ok {
-            self.failed.insert(name);
-        } else if self.failed.contains(&name) {
-            return Ok(history);
-        }
         run_log::append(&self.directory, run, history.as_deref())?;
         Ok(history)
     }

@@ -40,6 +40,8 @@ pub(crate) struct StoredRunResult {
     pub(crate) cpu_ms: u64,
     #[serde(default)]
     pub(crate) plan_hash: Option<String>,
+    #[serde(default)]
+    pub(crate) plan_file: Option<String>,
     /// Whether the expectations of its steps were not checked.
     #[serde(default)]
     pub(crate) general: bool,
@@ -83,6 +85,7 @@ impl StoredRunResult {
             wall_ms: 0,
             cpu_ms: 0,
             plan_hash: header.plan_hash.clone(),
+            plan_file: None,
             general: header.general,
             marks: marks::count(history),
             rules: RuleCoverage::default(),

@@ -65,18 +65,29 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
                 run.variation.clone(),
                 server,
             );
-            latest.insert((name, run.general), run);
+            let same_name: &mut Vec<_> = latest.entry((name, run.general)).or_default();
+            same_name.retain(|earlier| is_of_other_plan(earlier, &run));
+            same_name.push(run);
         }
     }
     // A pass says nothing about the edited plan. A failure counts until its seed has passed.
-    latest.retain(|((scenario, .., server), _), run| {
-        run.verdict != VerdictKind::Ok
-            || is_generated(scenario)
-            || current_plans[&(scenario.clone(), server.clone())] == run.plan_hash
-    });
-    for name in latest.values().filter_map(StoredRunResult::history_name) {
+    let mut runs = Vec::new();
+    for (((scenario, .., server), _), same_name) in latest {
+        let current = &current_plans[&(scenario, server)];
+        runs.extend(same_name.into_iter().filter(|run| {
+            run.verdict != VerdictKind::Ok
+                || is_generated(&run.scenario)
+                || run.plan_hash == *current
+        }));
+    }
+    for name in runs.iter().filter_map(StoredRunResult::history_name) {
         outdated.remove(name);
     }
-    let runs = latest.into_values().collect();
     Ok(LatestRuns { runs, outdated })
+}
+
+/// Whether the plan of `later` is neither a copy nor an edit of that of `earlier`, although it has the same name.
+fn is_of_other_plan(earlier: &StoredRunResult, later: &StoredRunResult) -> bool {
+    let files = earlier.plan_file.as_ref().zip(later.plan_file.as_ref());
+    earlier.plan_hash != later.plan_hash && files.is_some_and(|(one, other)| one != other)
 }

@@ -6,7 +6,7 @@
 
 use super::batch::RunSpec;
 use super::finished::FinishedRun;
-use super::run;
+use super::{run, step_outcomes};
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunVariation};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
@@ -27,6 +27,8 @@ const GOALS_SHOWN: usize = 3;
 pub struct Evidence {
     /// The goals that every run has missed. `None` before the first run.
     missed: Option<MissedGoals>,
+    /// The denials that every run has left unproved, by client. `None` before the first run.
+    unproved_denials: Option<BTreeMap<String, String>>,
     /// The reasons for `undecided` that no further run can remove.
     doubts: Vec<String>,
     has_failure: bool,
@@ -47,9 +49,13 @@ pub struct AnswerCounts {
 impl Evidence {
     /// Adds a run of the plan.
     pub fn add(&mut self, run: &FinishedRun) {
-        let own = &run.notes.missed_goals;
-        let missed = self.missed.get_or_insert_with(|| own.clone());
-        missed.retain(|goal, _| own.contains_key(goal));
+        for (in_all, own) in [
+            (&mut self.missed, &run.notes.missed_goals),
+            (&mut self.unproved_denials, &run.notes.unproved_denials),
+        ] {
+            let in_all = in_all.get_or_insert_with(|| own.clone());
+            in_all.retain(|name, _| own.contains_key(name));
+        }
         for (label, is_allowed) in &run.notes.racing_answers {
             let counts = self.answers.entry(label.clone()).or_default();
             counts.allowed += u64::from(*is_allowed);
@@ -125,7 +131,7 @@ impl Evidence {
         }
         if last.notes.has_goals {
             // Only `explore` has to reach the order in which the call is denied.
-            self.check_race(
+            self.require_effective_changes(
                 &RunSpec {
                     plan,
                     ..spec.clone()
@@ -136,12 +142,40 @@ impl Evidence {
         last.set_undecided(self.verdict());
     }
 
-    /// Requires that the change of the race of `spec` decides its call: some run must allow the call, and some run must
-    /// deny it. A run without the change counts too, because the plan's waits can rule out one of the two.
-    pub fn require_race(&mut self, spec: &RunSpec) {
-        self.check_race(spec, true);
+    /// Requires that the changes of access in the plan of `spec` decide the call of its race, and the expected denials that
+    /// wait for them. `has_all_orders` says whether the runs so far must have reached both answers to the racing call.
+    pub fn require_effective_changes(&mut self, spec: &RunSpec, has_all_orders: bool) {
+        self.check_race(spec, has_all_orders);
+        self.check_denials(spec);
     }
 
+    /// Repeats the plan without the clients' removals of access. A client that still gets all its denials tests none.
+    fn check_denials(&mut self, spec: &RunSpec) {
+        let unproved = self.unproved_denials.take().unwrap_or_default();
+        if unproved.is_empty() || !self.verdict().is_ok() {
+            return;
+        }
+        let mut control = Plan::clone(&spec.plan);
+        let setup = std::mem::take(&mut control.setup);
+        control.replace_steps(step_outcomes::is_removal);
+        control.setup = setup;
+        let seed = spec.plan.seeds.first().copied().unwrap_or(spec.seed);
+        let denied = run(&Arc::new(control), seed, &spec.options)
+            .notes
+            .denied_clients;
+        let steps = unproved
+            .iter()
+            .filter(|(client, _)| denied.contains(*client));
+        self.add_doubt(steps.map(|(_, step)| {
+            format!(
+                "{step} is denied even without the change that it waits for; check its user, its key and the set-up, or \
+                 let the client also try an access that the change removes"
+            )
+        }));
+    }
+
+    /// Some run must allow the racing call, and some run must deny it. A run without the change counts too, because the
+    /// plan's waits can rule out one of the two.
     fn check_race(&mut self, spec: &RunSpec, has_all_orders: bool) {
         use ExpectedOutcome::{Ok, Open};
         let Some(race) = spec.plan.racing_steps() else {

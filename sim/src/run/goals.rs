@@ -11,6 +11,7 @@ pub(super) fn complete(plan: &Plan, run: &mut FinishedRun) {
     let is_adapted =
         run.history.header.etcd.is_some() && !etcd_verdict::omitted_parts(plan).is_empty();
     if is_generated(&plan.name) || notes.cell_answer.is_some() || is_adapted {
+        notes.unproved_denials.clear();
         return notes.missed_goals.clear();
     }
     notes.has_goals = true;

@@ -5,6 +5,7 @@ use gatehouse::observer::Observer;
 use gatehouse::planted::Bug;
 use gatehouse_judge::live::PLAN;
 use gatehouse_judge::live::covers;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::Dispatch;
@@ -39,6 +40,8 @@ pub struct RunOptions {
     /// The etcd that the members run instead of Gatehouse. The plan must need nothing that `fuzz::unsupported_on_etcd`
     /// names.
     pub etcd: Option<Arc<Etcd>>,
+    /// The file of the plan, which tells its results from those of other plans with the same name.
+    pub plan_file: Option<Arc<Path>>,
 }
 
 impl RunOptions {

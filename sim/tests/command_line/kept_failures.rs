@@ -74,6 +74,27 @@ fn report_counts_the_latest_result_of_every_run() {
 }
 
 #[test]
+fn pass_of_one_plan_hides_no_failure_of_another_with_its_name() {
+    let report = tempfile::tempdir().unwrap();
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    for (command, folder, expect, code) in [
+        ("run", 0, "denied", 1),
+        ("run", 1, "ok", 1),
+        ("replay", 1, "ok", 1),
+        ("replay", 0, "ok", 0),
+    ] {
+        let plan = write_put_plan(folders[folder].path(), "mine", expect, "");
+        simulate(report.path(), &[command, &plan]);
+        let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        assert_eq!(
+            output.status.code(),
+            Some(code),
+            "{command} {folder}: {output:?}"
+        );
+    }
+}
+
+#[test]
 fn one_word_names_a_generated_run() {
     let report = tempfile::tempdir().unwrap();
     let hash = |line| {

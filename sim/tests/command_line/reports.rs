@@ -2,6 +2,7 @@
 
 use super::size::thorough;
 use super::{command, json_lines, simulate, stderr, stdout};
+use gatehouse_sim::fuzz::{self, FuzzProfile};
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -369,22 +370,41 @@ fn why_names_no_event_if_every_branch_fails_without_a_call() {
 fn report_tells_a_generated_plan_from_its_edited_copy() {
     let report = tempfile::tempdir().unwrap();
     let file = |name: &str| report.path().join(name).to_str().unwrap().to_owned();
-    let page = || {
-        simulate(report.path(), &["report", &file("fuzz-v2-1.jsonl")]);
-        std::fs::read_to_string(file("fuzz-v2-1.html")).unwrap()
+    let page = |run: &str| {
+        simulate(report.path(), &["report", &file(&format!("{run}.jsonl"))]);
+        std::fs::read_to_string(file(&format!("{run}.html"))).unwrap()
     };
     run_line(report.path(), "fuzz --seed 1 --profile v2");
     let failing = "version = 1\nname = 'fuzz-v2'\n[[client]]\nname = 'c'\n\
                    steps = [{ do = 'get', key = 'k', expect = 'denied' }]";
     std::fs::write(file("fuzz-v2-1.toml"), failing).unwrap();
-    assert_has(&page(), &["replay v2:1"]);
+    assert_has(&page("fuzz-v2-1"), &["replay v2:1"]);
     simulate(
         report.path(),
         &["run", &file("fuzz-v2-1.toml"), "--seed", "1"],
     );
-    assert_has(&page(), &[&format!("replay {}:1", file("fuzz-v2-1.toml"))]);
+    let replay = format!("replay {}:1", file("edited-fuzz-v2-1.toml"));
+    assert_has(&page("edited-fuzz-v2-1"), &[&replay]);
     let summary = simulate(report.path(), &["report", &file("")]);
     assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
+}
+
+#[test]
+fn copy_of_a_generated_plan_needs_evidence_only_once_it_is_edited() {
+    let report = tempfile::tempdir().unwrap();
+    let file = report.path().join("copy.toml");
+    let original = fuzz::plan(FuzzProfile::V2, 1);
+    let late_fault = "[[fault]]\nkind = 'crash'\nmember = 1\nat_ms = 100000\nfor_ms = 10";
+    for (edit, name, code) in [("", "fuzz-v2", 0), (late_fault, "edited-fuzz-v2", 5)] {
+        let text = format!("{}\n{edit}", gatehouse_sim::plan::text(&original));
+        std::fs::write(&file, text).unwrap();
+        let output = simulate(
+            report.path(),
+            &["run", file.to_str().unwrap(), "--format", "json"],
+        );
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert_eq!(json_lines(&output)[0]["scenario"], name);
+    }
 }
 
 #[test]

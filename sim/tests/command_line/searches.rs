@@ -4,6 +4,8 @@ use super::plan_results::write_put_plan;
 use super::reports::{assert_has, run_line, with_members};
 use super::size::thorough;
 use super::{assert_rejected, json_lines, simulate, stderr, stdout};
+use gatehouse_judge::record::Op;
+use gatehouse_sim::plan::{self, Plan, scenarios};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -458,6 +460,27 @@ fn explore_command_finds_bugs_that_need_a_crash() {
         );
         assert_eq!(replayed["property"], found["property"]);
     }
+}
+
+#[test]
+fn every_shard_of_explore_needs_a_call_that_can_be_allowed() {
+    let report = tempfile::tempdir().unwrap();
+    let mut plan = Plan::clone(&scenarios::built_in("race-stale-follower").unwrap());
+    (plan.setup).retain(|step| !matches!(step.op, Op::GrantPermission { .. }));
+    let steps = plan.clients.iter_mut().flat_map(|it| &mut it.steps);
+    steps.for_each(|step| step.when.expect = None);
+    plan.expect.allowed = 0;
+    let file = report.path().join("no-grant.toml");
+    std::fs::write(&file, plan::text(&plan)).unwrap();
+    let found = json_result(
+        report.path(),
+        &format!("explore {} --shard 2/8", file.display()),
+        5,
+    );
+    assert_has(
+        found["sentence"].as_str().unwrap(),
+        &["was allowed in no run"],
+    );
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn race_whose_change_does_not_decide_its_call_is_undecided() {
             let (spec, mut caveats) = (spec(plan), Caveats::default());
             let found = explore_orders(&spec, 1, &mut caveats, |_| ControlFlow::Continue(()));
             assert!(found.unwrap().failing.is_none(), "{name}: {problem}");
-            caveats.evidence.require_race(&spec);
+            caveats.evidence.require_effective_changes(&spec, true);
             let verdict = caveats.evidence.verdict();
             assert_eq!(verdict.is_ok(), problem.is_empty(), "{name}: {verdict}");
             assert!(verdict.sentence.contains(problem), "{name}: {verdict}");
@@ -154,7 +154,8 @@ fn mistake_in_a_step_without_an_expectation_makes_the_plan_undecided() {
         ),
         ("key = 'a'", "key = 'b'", no_call),
         ("key = 'a'", "key = 'a', timeout_ms = 1", no_call),
-        ("key = 'a'", "key = 'b', expect = 'denied'", ""),
+        ("'a', label", "'b', expect = 'denied', label", ""),
+        ("key = 'a'", "key = 'b', expect = 'denied'", "even without"),
     ] {
         let [admin, alice] = [ADMIN, ALICE].map(|steps| steps.replace(right, wrong));
         let verdict = conclusion(plan_with(&admin, &alice), &[]);
@@ -209,6 +210,28 @@ fn denial_needs_no_expectation_after_its_client_has_lost_access() {
         );
         let problem = "step 4 of client \"admin\" succeeded in no run";
         assert!(verdict.sentence.contains(problem), "{verdict}");
+    }
+}
+
+#[test]
+fn expected_denial_must_depend_on_the_removal_that_it_waits_for() {
+    let first = "{ do = 'login', user = 'alice', password = 'p' }, { do = 'put', key = 'a', label = 'first' }";
+    for (calls, is_ok) in [
+        (&["do = 'put', key = 'a'"][..], true),
+        (&["do = 'put', key = 'aa'"], false),
+        (&["do = 'get', key = 'a'"], false),
+        (&["do = 'user-delete', user = 'root'"], false),
+        (
+            &["do = 'put', key = 'aa'", "do = 'delete', key = 'a'"],
+            true,
+        ),
+    ] {
+        let step = |call| format!(", {{ {call}, wait_for = 'revoke', expect = 'denied' }}");
+        let alice = first.to_owned() + &String::from_iter(calls.iter().map(step));
+        let verdict = conclusion(plan_with(ADMIN, &alice), &[]);
+        assert_eq!(verdict.is_ok(), is_ok, "{calls:?}: {verdict}");
+        let problem = "is denied even without the change";
+        assert!(is_ok || verdict.sentence.contains(problem), "{verdict}");
     }
 }
 

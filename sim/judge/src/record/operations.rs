@@ -23,6 +23,16 @@ pub(crate) fn key_accesses(op: &Op) -> Vec<KeyAccess<'_>> {
     accesses
 }
 
+/// Whether both calls need the same permission: they name the same keys in the same way, or are equal.
+pub fn needs_same_access(one: &Op, other: &Op) -> bool {
+    let needs = |op| {
+        let accesses = key_accesses(op).into_iter();
+        Vec::from_iter(accesses.map(|it| (it.key, it.range_end, it.kind)))
+    };
+    let own = needs(one);
+    one == other || !own.is_empty() && own == needs(other)
+}
+
 fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'o>>) {
     let mut add = |key: &'o str, range_end: &'o str, kind, lease, depth| {
         accesses.push(KeyAccess {

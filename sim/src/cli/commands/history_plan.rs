@@ -1,6 +1,7 @@
 //! Finds the plan of a stored history by its hash, so that the history can stand for its run on the command line.
 
 use super::CommandError;
+use super::selection::generated_plans;
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::{ValidatedArgs, etcd_cache};
 use crate::cli::etcd;
@@ -9,11 +10,11 @@ use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::Header;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::verdict_of;
-use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
+use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
 use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, plan_hash};
-use gatehouse_sim::run_name::{SimulationRunId, generated};
+use gatehouse_sim::run_name::{SimulationRunId, generated, profile_of};
 use std::path::{Path, PathBuf};
 
 pub(super) enum StoredPlan {
@@ -50,16 +51,14 @@ fn find_plan_with_hash(file: &Path, header: &Header, hash: Option<&str>) -> Opti
         has_hash(&plan)
     };
     let generated = || {
-        let profile = FuzzProfile::named(header.scenario.strip_prefix("fuzz-")?)?;
-        let generators: &[fn(FuzzProfile, u64) -> Plan] = match header.etcd {
-            None => &[fuzz::plan],
-            Some(_) if ETCD_PROFILES.contains(&profile) => {
-                &[fuzz::etcd_plan, fuzz::etcd_plan_with_range_stream]
-            }
-            Some(_) => &[],
+        let profile = profile_of(&header.scenario)?;
+        let mut plans = generated_plans(profile, header.seed);
+        let for_gatehouse = plans.next();
+        let plan = match header.etcd {
+            None => for_gatehouse.filter(has_hash),
+            Some(_) => plans.find(has_hash),
         };
-        let mut plans = generators.iter().map(|it| it(profile, header.seed));
-        Some(StoredPlan::Generated(profile, plans.find(has_hash)?.into()))
+        Some(StoredPlan::Generated(profile, plan?.into()))
     };
     // `shrink` saves a plan under its own name.
     let minimised = file.with_file_name(format!("{}.toml", header.scenario.replace('/', "")));

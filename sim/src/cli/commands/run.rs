@@ -2,7 +2,7 @@
 
 use super::baseline::BaselineComparison;
 use super::reporter::RunReporter;
-use super::selection::{load, own_seeds};
+use super::selection::{load, own_seeds, renamed_if_edited};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
@@ -36,7 +36,7 @@ pub(crate) fn scenarios(
     args: &ValidatedArgs,
 ) -> Result<Vec<Scenario>, CommandError> {
     let loaded = match files {
-        [] => scenarios::all()?,
+        [] => Vec::from_iter(scenarios::all()?.into_iter().map(renamed_if_edited)),
         _ => files
             .iter()
             .map(|file| load(file, args))
@@ -142,8 +142,11 @@ pub(crate) fn execute(
     let races = scenarios.iter().filter(|it| rank(it).is_some());
     // A given file may have the name of a scenario, but another plan.
     let may_be_edited = !files.is_empty();
-    let options = args.bug_runs().into_iter().map(|bug| args.options(bug));
-    let plans = options.flat_map(|options| scenarios.iter().map(move |it| (options.clone(), it)));
+    let plans = (args.bug_runs().into_iter()).flat_map(|bug| {
+        scenarios
+            .iter()
+            .map(move |it| (args.options_for(&it.file, bug), it))
+    });
     let work = Work::new(plans, seed_args, args.backwards);
     let mut report = RunReporter::new(args, work.count, None, out)?;
     // A single scenario is not expected to reach every coverage point.

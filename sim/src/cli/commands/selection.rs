@@ -5,11 +5,11 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::progress::print_stderr;
 use gatehouse::planted::Bug;
-use gatehouse_sim::fuzz::FuzzProfile;
+use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
 use gatehouse_sim::matrix::{self, AXES, Cell};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::RunSpec;
+use gatehouse_sim::run::{RunSpec, plan_hash};
 use gatehouse_sim::run_name::{self, SimulationRunId, generated, split_profile};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -62,7 +62,10 @@ impl SelectedPlanAndSeed {
         RunSpec {
             plan: Arc::clone(&self.plan),
             seed: self.seed,
-            options: args.options(bug),
+            options: match &self.source {
+                PlanSource::File(file) => args.options_for(file, bug),
+                PlanSource::Generated(_) => args.options(bug),
+            },
         }
     }
 
@@ -180,7 +183,7 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
                 describe_axes()
             )));
         }
-        return Ok(loaded?.remove(0));
+        return Ok(renamed_if_edited(loaded?.remove(0)));
     };
     let mut scenario = match FuzzProfile::named(plan) {
         Some(profile) => Scenario {
@@ -192,6 +195,30 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
     run.apply_to(Arc::make_mut(&mut scenario.plan));
     check_order(&scenario.plan, args)?;
     Ok(scenario)
+}
+
+/// Gives an edited copy of a generated plan another name, so that it needs the same evidence as any written plan.
+pub(super) fn renamed_if_edited(mut scenario: Scenario) -> Scenario {
+    if let Some(profile) = run_name::profile_of(&scenario.plan.name) {
+        let hash = plan_hash(&scenario.plan);
+        let seed = scenario.plan.seeds.first();
+        let mut originals = seed
+            .into_iter()
+            .flat_map(|it| generated_plans(profile, *it));
+        if !originals.any(|it| plan_hash(&it) == hash) {
+            Arc::make_mut(&mut scenario.plan)
+                .name
+                .insert_str(0, "edited-");
+        }
+    }
+    scenario
+}
+
+/// Generates the plans of `seed`: that for Gatehouse, and then those for the releases of etcd.
+pub(super) fn generated_plans(profile: FuzzProfile, seed: u64) -> impl Iterator<Item = Plan> {
+    let for_etcd = [fuzz::etcd_plan, fuzz::etcd_plan_with_range_stream].into_iter();
+    let for_etcd = for_etcd.filter(move |_| ETCD_PROFILES.contains(&profile));
+    std::iter::once(fuzz::plan(profile, seed)).chain(for_etcd.map(move |it| it(profile, seed)))
 }
 
 /// Returns the seeds that the scenario `file` lists. The name of a run replaces them in the loaded plan.

@@ -23,6 +23,8 @@ pub struct RunDiagnostics {
     /// The parts of the plan's `variation` that took effect before the run ended. A variation lists changes to a seed's
     /// normal run: delays to inject, and events after which the random choices change.
     pub variation: RunVariation,
+    /// Copy of `RunOptions::plan_file`.
+    pub plan_file: Option<std::sync::Arc<std::path::Path>>,
     /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
     /// section selects.
     pub delay_points: u64,
@@ -43,6 +45,11 @@ pub struct RunDiagnostics {
     pub(crate) undecided: BTreeMap<String, String>,
     /// The plan's goals that this run has not reached, each with a sentence for the user.
     pub(crate) missed_goals: BTreeMap<String, String>,
+    /// The clients whose expected denials follow a removal of access, but concern nothing that the client was ever allowed.
+    /// Each has the name of its first such step.
+    pub(crate) unproved_denials: BTreeMap<String, String>,
+    /// The clients that expect denials, and got all of them.
+    pub(crate) denied_clients: BTreeSet<String>,
     /// Whether the plan has goals. A generated plan and a cell have other proofs.
     pub(crate) has_goals: bool,
     /// Whether the run violates an expectation of its plan, and does so without the planted bug too.

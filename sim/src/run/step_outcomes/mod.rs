@@ -3,9 +3,12 @@
 //! An expectation assumes that the steps before it did what they say. If one of those failed, the run is undecided, unless
 //! `explore` has chosen its schedule. The checker's properties apply in either case.
 
+mod denials;
 mod goals;
 mod outcome;
 mod removals;
+
+pub(super) use removals::is_removal;
 
 use super::RunOptions;
 use super::recorder::RunDiagnostics;
@@ -25,6 +28,9 @@ pub(super) fn check(
 ) -> Verdict {
     let steps = outcomes(plan, history, notes);
     goals::note(plan, &steps, notes);
+    if options.checks_steps() && !plan.expect.failing_steps {
+        denials::note(plan, &steps, notes);
+    }
     let cancelled = steps
         .iter()
         .filter_map(|it| it.unexpected_cancellation(plan));

@@ -1,7 +1,7 @@
 //! Finds the first change of a run that may have ended each client's access, and so explains later denials.
 
 use super::outcome::StepOutcome;
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep};
 use gatehouse_judge::record::{Op, V2Ask};
 use std::collections::BTreeMap;
 
@@ -52,6 +52,11 @@ impl FirstRemovals {
     pub(super) fn precede(&self, step: &StepOutcome<'_>) -> bool {
         self.0[step.position.0].is_some_and(|call| call <= step.latest_call)
     }
+}
+
+/// Whether `step` is meant to succeed, and may then end some access.
+pub(in crate::run) fn is_removal(step: &PlanStep) -> bool {
+    affected_by(&step.op).is_some() && matches!(step.when.expect, None | Some(ExpectedOutcome::Ok))
 }
 
 fn affected_by(op: &Op) -> Option<Affected<'_>> {

@@ -351,10 +351,9 @@ fn check_evidence(
         evidence.add_doubt([sentence.to_owned()]);
     }
     evidence.add_doubt(orders.and_then(orders::unreached));
-    // Otherwise, the runs of other shards or of an earlier search may have had the other answer.
-    if orders.is_some() || command.shard.is_none() && !command.resume {
-        evidence.require_race(spec);
-    }
+    // Otherwise, only the runs of other shards or of an earlier search may have denied the call.
+    let has_all_orders = orders.is_some() || command.shard.is_none() && !command.resume;
+    evidence.require_effective_changes(spec, has_all_orders);
     evidence.verdict()
 }
 
