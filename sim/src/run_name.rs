@@ -70,6 +70,15 @@ pub fn is_generated(scenario: &str) -> bool {
     profile_of(scenario).is_some()
 }
 
+/// Start of the name that an edited copy of a generated plan gets.
+pub const EDITED: &str = "edited-";
+
+/// Returns the name that the plan `scenario` has in its file.
+pub fn original_name(scenario: &str) -> &str {
+    let original = scenario.strip_prefix(EDITED).filter(|it| is_generated(it));
+    original.unwrap_or(scenario)
+}
+
 /// Returns the profile whose generated plans are called `scenario`.
 pub fn profile_of(scenario: &str) -> Option<FuzzProfile> {
     FuzzProfile::named(scenario.strip_prefix("fuzz-")?)

@@ -7,7 +7,7 @@ use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::FinishedRun;
-use gatehouse_sim::run_name::is_generated;
+use gatehouse_sim::run_name::{is_generated, original_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
@@ -54,19 +54,20 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             run.marks.clear();
             outdated.extend(run.history_name().map(ToOwned::to_owned));
             let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
-            current_plans.insert(
-                (run.scenario.clone(), server.clone()),
-                run.plan_hash.clone(),
-            );
+            let scenario = original_name(&run.scenario).to_owned();
+            current_plans.insert((scenario.clone(), server.clone()), run.plan_hash.clone());
             let name = (
-                run.scenario.clone(),
+                scenario,
                 run.bug.clone(),
                 run.seed,
                 run.variation.clone(),
                 server,
             );
-            let same_name: &mut Vec<_> = latest.entry((name, run.general)).or_default();
-            same_name.retain(|earlier| is_of_other_plan(earlier, &run));
+            let same_name: &mut Vec<StoredRunResult> =
+                latest.entry((name, run.general)).or_default();
+            let same_plan = same_name.iter().find(|it| it.plan_hash == run.plan_hash);
+            run.plan_file = run.plan_file.or_else(|| same_plan?.plan_file.clone());
+            same_name.retain(|earlier| !replaces(&run, earlier));
             same_name.push(run);
         }
     }
@@ -86,8 +87,10 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
     Ok(LatestRuns { runs, outdated })
 }
 
-/// Whether the plan of `later` is neither a copy nor an edit of that of `earlier`, although it has the same name.
-fn is_of_other_plan(earlier: &StoredRunResult, later: &StoredRunResult) -> bool {
-    let files = earlier.plan_file.as_ref().zip(later.plan_file.as_ref());
-    earlier.plan_hash != later.plan_hash && files.is_some_and(|(one, other)| one != other)
+/// Whether the result `later` replaces `earlier`, which has the same name. Plans in other files may have that name too.
+fn replaces(later: &StoredRunResult, earlier: &StoredRunResult) -> bool {
+    let files = later.plan_file.as_ref().zip(earlier.plan_file.as_ref());
+    let has_passed = later.verdict == VerdictKind::Ok || earlier.verdict == VerdictKind::Ok;
+    files.is_none_or(|(one, other)| one == other)
+        || has_passed && later.plan_hash == earlier.plan_hash
 }

@@ -6,7 +6,8 @@
 
 use super::batch::RunSpec;
 use super::finished::FinishedRun;
-use super::{run, step_outcomes};
+use super::run;
+use super::step_outcomes::{DenialEvidence, is_removal};
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunVariation};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
@@ -21,14 +22,16 @@ type MissedGoals = BTreeMap<String, String>;
 /// Number of missed goals that a verdict describes.
 const GOALS_SHOWN: usize = 3;
 
+/// Number of seeds that are tried without a plan's removals. Under faults, one may leave the decisive call unanswered.
+const CONTROL_SEEDS: u64 = 3;
+
 /// The goals that the runs of one plan have reached so far.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Evidence {
     /// The goals that every run has missed. `None` before the first run.
     missed: Option<MissedGoals>,
-    /// The denials that every run has left unproved, by client. `None` before the first run.
-    unproved_denials: Option<BTreeMap<String, String>>,
+    denials: DenialEvidence,
     /// The reasons for `undecided` that no further run can remove.
     doubts: Vec<String>,
     has_failure: bool,
@@ -49,13 +52,10 @@ pub struct AnswerCounts {
 impl Evidence {
     /// Adds a run of the plan.
     pub fn add(&mut self, run: &FinishedRun) {
-        for (in_all, own) in [
-            (&mut self.missed, &run.notes.missed_goals),
-            (&mut self.unproved_denials, &run.notes.unproved_denials),
-        ] {
-            let in_all = in_all.get_or_insert_with(|| own.clone());
-            in_all.retain(|name, _| own.contains_key(name));
-        }
+        let own = &run.notes.missed_goals;
+        let missed = self.missed.get_or_insert_with(|| own.clone());
+        missed.retain(|goal, _| own.contains_key(goal));
+        self.denials.add(&run.notes.denials);
         for (label, is_allowed) in &run.notes.racing_answers {
             let counts = self.answers.entry(label.clone()).or_default();
             counts.allowed += u64::from(*is_allowed);
@@ -82,7 +82,7 @@ impl Evidence {
             return Verdict::ok();
         }
         let more = reasons.split_off(GOALS_SHOWN.min(reasons.len())).len();
-        reasons.extend((more > 0).then(|| format!("There are {more} more")));
+        reasons.extend((more > 0).then(|| format!("There are {more} more. If the steps are random, set `failing_steps = true` in [expect]")));
         Verdict::undecided(Property::Coverage, reasons.join(". "))
     }
 
@@ -143,33 +143,32 @@ impl Evidence {
     }
 
     /// Requires that the changes of access in the plan of `spec` decide the call of its race, and the expected denials that
-    /// wait for them. `has_all_orders` says whether the runs so far must have reached both answers to the racing call.
+    /// follow them. `has_all_orders` says whether the runs so far must have reached both answers to the racing call.
     pub fn require_effective_changes(&mut self, spec: &RunSpec, has_all_orders: bool) {
         self.check_race(spec, has_all_orders);
         self.check_denials(spec);
     }
 
-    /// Repeats the plan without the clients' removals of access. A client that still gets all its denials tests none.
+    /// Unless the runs have shown it, repeats the plan without the clients' removals to see that these cause a denial.
     fn check_denials(&mut self, spec: &RunSpec) {
-        let unproved = self.unproved_denials.take().unwrap_or_default();
-        if unproved.is_empty() || !self.verdict().is_ok() {
+        if self.denials.unproved().is_none() || !self.verdict().is_ok() {
             return;
         }
         let mut control = Plan::clone(&spec.plan);
         let setup = std::mem::take(&mut control.setup);
-        control.replace_steps(step_outcomes::is_removal);
-        control.setup = setup;
-        let seed = spec.plan.seeds.first().copied().unwrap_or(spec.seed);
-        let denied = run(&Arc::new(control), seed, &spec.options)
-            .notes
-            .denied_clients;
-        let steps = unproved
-            .iter()
-            .filter(|(client, _)| denied.contains(*client));
-        self.add_doubt(steps.map(|(_, step)| {
+        control.replace_steps(is_removal);
+        let control = Arc::new(Plan { setup, ..control });
+        let first = spec.plan.seeds.first().copied().unwrap_or(1);
+        for seed in (0..CONTROL_SEEDS).map(|it| first.wrapping_add(it)) {
+            if self.denials.unproved().is_some() {
+                self.denials
+                    .add(&run(&control, seed, &spec.options).notes.denials);
+            }
+        }
+        self.add_doubt(self.denials.unproved().map(|step| {
             format!(
-                "{step} is denied even without the change that it waits for; check its user, its key and the set-up, or \
-                 let the client also try an access that the change removes"
+                "no expected denial depends on a removal of access: {step} is not allowed without the removals either; \
+                 check its user, its key and the set-up, or add a step that expects to lose an access"
             )
         }));
     }

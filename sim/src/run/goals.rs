@@ -1,6 +1,7 @@
 //! Completes the list of the goals that a run has missed. [`Evidence`](super::Evidence) turns it into a verdict.
 
 use super::finished::FinishedRun;
+use super::step_outcomes::DenialEvidence;
 use super::{etcd_verdict, faults};
 use crate::run_name::is_generated;
 use gatehouse_clients::plan::Plan;
@@ -11,7 +12,7 @@ pub(super) fn complete(plan: &Plan, run: &mut FinishedRun) {
     let is_adapted =
         run.history.header.etcd.is_some() && !etcd_verdict::omitted_parts(plan).is_empty();
     if is_generated(&plan.name) || notes.cell_answer.is_some() || is_adapted {
-        notes.unproved_denials.clear();
+        notes.denials = DenialEvidence::default();
         return notes.missed_goals.clear();
     }
     notes.has_goals = true;

@@ -1,7 +1,7 @@
 //! Tests that a failure is kept, can be passed on, and counts until it has passed.
 
 use super::plan_results::write_put_plan;
-use super::reports::{assert_has, run_line};
+use super::reports::{assert_has, run_line, with_members};
 use super::{command, json_lines, simulate, stderr, stdout};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{read_to_string, write};
@@ -77,20 +77,44 @@ fn report_counts_the_latest_result_of_every_run() {
 fn pass_of_one_plan_hides_no_failure_of_another_with_its_name() {
     let report = tempfile::tempdir().unwrap();
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let history = report.path().join("mine-1.jsonl").display().to_string();
     for (command, folder, expect, code) in [
         ("run", 0, "denied", 1),
         ("run", 1, "ok", 1),
+        ("run", 1, "denied", 1),
         ("replay", 1, "ok", 1),
+        ("history", 0, "denied", 1),
         ("replay", 0, "ok", 0),
     ] {
         let plan = write_put_plan(folders[folder].path(), "mine", expect, "");
-        simulate(report.path(), &[command, &plan]);
+        match command {
+            "history" => simulate(report.path(), &["replay", &history]),
+            _ => simulate(report.path(), &[command, &plan]),
+        };
         let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
         assert_eq!(
             output.status.code(),
             Some(code),
             "{command} {folder}: {output:?}"
         );
+    }
+}
+
+#[test]
+fn search_of_one_plan_hides_no_undecided_search_of_another_with_its_name() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = with_members(report.path(), "race-restart", 1);
+    let late_fault = "[[fault]]\nkind = 'crash'\nmember = 1\nat_ms = 100000\nfor_ms = 10";
+    let (text, other) = (
+        read_to_string(&plan).unwrap(),
+        report.path().join("other.toml"),
+    );
+    let other = other.to_str().unwrap();
+    for (file, addition, code) in [(other, late_fault, 5), (&plan, "", 5), (other, "", 0)] {
+        write(file, format!("{text}\n{addition}")).unwrap();
+        simulate(report.path(), &["explore", file]);
+        let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(code), "{file}: {output:?}");
     }
 }
 

@@ -395,7 +395,7 @@ fn copy_of_a_generated_plan_needs_evidence_only_once_it_is_edited() {
     let file = report.path().join("copy.toml");
     let original = fuzz::plan(FuzzProfile::V2, 1);
     let late_fault = "[[fault]]\nkind = 'crash'\nmember = 1\nat_ms = 100000\nfor_ms = 10";
-    for (edit, name, code) in [("", "fuzz-v2", 0), (late_fault, "edited-fuzz-v2", 5)] {
+    for (edit, name, code) in [(late_fault, "edited-fuzz-v2", 5), ("", "fuzz-v2", 0)] {
         let text = format!("{}\n{edit}", gatehouse_sim::plan::text(&original));
         std::fs::write(&file, text).unwrap();
         let output = simulate(
@@ -404,6 +404,8 @@ fn copy_of_a_generated_plan_needs_evidence_only_once_it_is_edited() {
         );
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert_eq!(json_lines(&output)[0]["scenario"], name);
+        let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        assert_eq!(summary.status.code(), Some(code), "{summary:?}");
     }
 }
 

@@ -155,7 +155,11 @@ fn mistake_in_a_step_without_an_expectation_makes_the_plan_undecided() {
         ("key = 'a'", "key = 'b'", no_call),
         ("key = 'a'", "key = 'a', timeout_ms = 1", no_call),
         ("'a', label", "'b', expect = 'denied', label", ""),
-        ("key = 'a'", "key = 'b', expect = 'denied'", "even without"),
+        (
+            "key = 'a'",
+            "key = 'b', expect = 'denied'",
+            "no expected denial",
+        ),
     ] {
         let [admin, alice] = [ADMIN, ALICE].map(|steps| steps.replace(right, wrong));
         let verdict = conclusion(plan_with(&admin, &alice), &[]);
@@ -214,25 +218,80 @@ fn denial_needs_no_expectation_after_its_client_has_lost_access() {
 }
 
 #[test]
-fn expected_denial_must_depend_on_the_removal_that_it_waits_for() {
+fn expected_denial_must_depend_on_a_removal() {
     let first = "{ do = 'login', user = 'alice', password = 'p' }, { do = 'put', key = 'a', label = 'first' }";
-    for (calls, is_ok) in [
-        (&["do = 'put', key = 'a'"][..], true),
-        (&["do = 'put', key = 'aa'"], false),
-        (&["do = 'get', key = 'a'"], false),
-        (&["do = 'user-delete', user = 'root'"], false),
+    let new_password = ADMIN.replace(
+        "'revoke-role', user = 'alice', role = 'app'",
+        "'change-password', user = 'alice', password = 'q'",
+    );
+    let (other_key, login) = (
+        "do = 'put', key = 'aa', expect = 'denied'",
+        "do = 'login', user = 'alice', password = 'q'",
+    );
+    for (admin, calls, is_ok) in [
         (
-            &["do = 'put', key = 'aa'", "do = 'delete', key = 'a'"],
+            ADMIN,
+            &["do = 'put', key = 'a', expect = 'denied'"][..],
             true,
         ),
+        (ADMIN, &[other_key], false),
+        (
+            ADMIN,
+            &["do = 'put', key = 'aa', expect = 'refused'"],
+            false,
+        ),
+        (ADMIN, &["do = 'get', key = 'a', expect = 'denied'"], false),
+        (
+            ADMIN,
+            &["do = 'user-delete', user = 'root', expect = 'denied'"],
+            false,
+        ),
+        (
+            ADMIN,
+            &[other_key, "do = 'delete', key = 'a', expect = 'denied'"],
+            true,
+        ),
+        // Only the run without the removal shows that the new token would have had access.
+        (
+            ADMIN,
+            &[
+                "do = 'login', user = 'alice', password = 'p'",
+                "do = 'put', key = 'a', expect = 'denied'",
+            ],
+            true,
+        ),
+        (
+            &new_password,
+            &["do = 'put', key = 'a', expect = 'invalid-token'"],
+            true,
+        ),
+        (&new_password, &[login, other_key], true),
     ] {
-        let step = |call| format!(", {{ {call}, wait_for = 'revoke', expect = 'denied' }}");
+        let step = |call| format!(", {{ {call}, wait_for = 'revoke' }}");
         let alice = first.to_owned() + &String::from_iter(calls.iter().map(step));
-        let verdict = conclusion(plan_with(ADMIN, &alice), &[]);
+        let verdict = conclusion(plan_with(admin, &alice), &[]);
         assert_eq!(verdict.is_ok(), is_ok, "{calls:?}: {verdict}");
-        let problem = "is denied even without the change";
+        let problem = "no expected denial depends on a removal";
         assert!(is_ok || verdict.sentence.contains(problem), "{verdict}");
     }
+}
+
+#[test]
+fn run_without_an_answer_does_not_prove_an_expected_denial() {
+    let mut evidence = Evidence::default();
+    let specs = ["timeout_ms = 1, ", ""].map(|timeout| {
+        let denial = format!("key = 'aa', {timeout}expect = 'denied', wait_for");
+        spec(plan_with(
+            ADMIN,
+            &ALICE.replace("key = 'a', wait_for", &denial),
+        ))
+    });
+    for spec in &specs {
+        evidence.add(&run(&spec.plan, spec.seed, &spec.options));
+    }
+    evidence.require_effective_changes(&specs[1], false);
+    let verdict = evidence.verdict();
+    assert!(verdict.sentence.contains("no expected denial"), "{verdict}");
 }
 
 #[test]

@@ -23,14 +23,10 @@ pub(crate) fn key_accesses(op: &Op) -> Vec<KeyAccess<'_>> {
     accesses
 }
 
-/// Whether both calls need the same permission: they name the same keys in the same way, or are equal.
-pub fn needs_same_access(one: &Op, other: &Op) -> bool {
-    let needs = |op| {
-        let accesses = key_accesses(op).into_iter();
-        Vec::from_iter(accesses.map(|it| (it.key, it.range_end, it.kind)))
-    };
-    let own = needs(one);
-    one == other || !own.is_empty() && own == needs(other)
+/// Returns the key, the range end and the permission of each key access of `op`.
+pub fn needed_access(op: &Op) -> Vec<(&str, &str, GrantKind)> {
+    let accesses = key_accesses(op).into_iter();
+    Vec::from_iter(accesses.map(|it| (it.key, it.range_end, it.kind)))
 }
 
 fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'o>>) {

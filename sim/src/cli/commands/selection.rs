@@ -5,6 +5,7 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::progress::print_stderr;
 use gatehouse::planted::Bug;
+use gatehouse_judge::history_file::load_history;
 use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
 use gatehouse_sim::matrix::{self, AXES, Cell};
 use gatehouse_sim::plan::Plan;
@@ -205,10 +206,17 @@ pub(super) fn renamed_if_edited(mut scenario: Scenario) -> Scenario {
         let mut originals = seed
             .into_iter()
             .flat_map(|it| generated_plans(profile, *it));
-        if !originals.any(|it| plan_hash(&it) == hash) {
+        // The generator may have changed since `fuzz` stored the plan beside its history.
+        let is_stored = || {
+            load_history(&scenario.file.with_extension("jsonl")).is_ok_and(|it| {
+                (&it.header.scenario, it.header.plan_hash.as_ref())
+                    == (&scenario.plan.name, Some(&hash))
+            })
+        };
+        if !originals.any(|it| plan_hash(&it) == hash) && !is_stored() {
             Arc::make_mut(&mut scenario.plan)
                 .name
-                .insert_str(0, "edited-");
+                .insert_str(0, run_name::EDITED);
         }
     }
     scenario

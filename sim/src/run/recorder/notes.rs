@@ -8,11 +8,14 @@ use gatehouse_clients::environment::FinishedStep;
 
 use gatehouse_clients::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
 
+use crate::run::step_outcomes::DenialEvidence;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
 use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Diagnostic data about a run that its trace hash does not cover, such as the injected delays and the members' states
@@ -24,7 +27,7 @@ pub struct RunDiagnostics {
     /// normal run: delays to inject, and events after which the random choices change.
     pub variation: RunVariation,
     /// Copy of `RunOptions::plan_file`.
-    pub plan_file: Option<std::sync::Arc<std::path::Path>>,
+    pub plan_file: Option<Arc<Path>>,
     /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
     /// section selects.
     pub delay_points: u64,
@@ -45,11 +48,7 @@ pub struct RunDiagnostics {
     pub(crate) undecided: BTreeMap<String, String>,
     /// The plan's goals that this run has not reached, each with a sentence for the user.
     pub(crate) missed_goals: BTreeMap<String, String>,
-    /// The clients whose expected denials follow a removal of access, but concern nothing that the client was ever allowed.
-    /// Each has the name of its first such step.
-    pub(crate) unproved_denials: BTreeMap<String, String>,
-    /// The clients that expect denials, and got all of them.
-    pub(crate) denied_clients: BTreeSet<String>,
+    pub(crate) denials: DenialEvidence,
     /// Whether the plan has goals. A generated plan and a cell have other proofs.
     pub(crate) has_goals: bool,
     /// Whether the run violates an expectation of its plan, and does so without the planted bug too.

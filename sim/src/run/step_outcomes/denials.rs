@@ -1,39 +1,54 @@
-//! Finds the expected denials that may not depend on the removal of access that they wait for, as with a misspelt key.
+//! Finds out whether the denials that a plan expects after a removal of access depend on that removal. A step with a
+//! misspelt key is denied in any case.
 
 use super::outcome::StepOutcome;
-use super::removals::is_removal;
-use crate::run::recorder::RunDiagnostics;
+use super::removals::{FirstRemovals, is_removal};
 use gatehouse_clients::plan::{ExpectedOutcome, Plan};
-use gatehouse_judge::operations::needs_same_access;
-use std::collections::{BTreeMap, BTreeSet};
+use gatehouse_judge::operations::needed_access;
+use gatehouse_judge::record::Op;
+use std::collections::BTreeSet;
 
-/// Fills in `denied_clients` and `unproved_denials`.
-pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagnostics) {
-    let removals = steps
-        .iter()
-        .filter(|it| it.has_succeeded() && is_removal(it.step));
-    let labels = BTreeSet::from_iter(removals.filter_map(|it| it.step.when.label.as_deref()));
-    let mut by_client: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for it in steps {
-        by_client.entry(it.position.0).or_default().push(it);
+/// The evidence of one or more runs about a plan's expected denials.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DenialEvidence {
+    /// Name of the first step that expected a denial after a removal, and got it.
+    first: Option<String>,
+    /// Whether some call has had one answer with the removals, and another without them.
+    is_proved: bool,
+}
+
+impl DenialEvidence {
+    pub(super) fn of_run(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence {
+        let removals = FirstRemovals::new(plan, steps, is_removal);
+        let (mut evidence, mut allowed) = (DenialEvidence::default(), BTreeSet::new());
+        for it in steps {
+            let access = (it.client, it.token, needed_access(&it.step.op));
+            let is_denied = it.is_allowed() == Some(false);
+            if is_denied && removals.precede(it) {
+                evidence.is_proved |= allowed.contains(&access);
+                if evidence.first.is_none() && it.has_expected_failure() {
+                    evidence.first = Some(it.name(plan));
+                }
+            } else if it.is_allowed() == Some(true) && !access.2.is_empty() {
+                allowed.insert(access);
+            }
+            // In a run without the removals, a forbidden call works, or a new password does not.
+            let is_login = matches!(it.step.op, Op::Login { .. });
+            evidence.is_proved |= match it.step.when.expect {
+                None | Some(ExpectedOutcome::Ok | ExpectedOutcome::Open) => is_login && is_denied,
+                Some(expected) => it.outcome.is_some_and(|outcome| !expected.met_by(outcome)),
+            };
+        }
+        evidence
     }
-    for (client, steps) in by_client {
-        let client = &plan.clients[client];
-        let mut denials = steps.clone();
-        denials.retain(|it| it.step.when.expect == Some(ExpectedOutcome::Denied));
-        if denials.is_empty() || !denials.iter().all(|it| it.has_expected_failure()) {
-            continue;
-        }
-        notes.denied_clients.insert(client.name.clone());
-        let first_wait = (client.steps.iter())
-            .position(|step| step.awaited().any(|label| labels.contains(label)));
-        denials.retain(|it| first_wait.is_some_and(|wait| wait <= it.position.1));
-        // An earlier success with the same access saves the run without the removals.
-        if let Some(first) = denials.first()
-            && !(steps.iter())
-                .any(|it| it.has_succeeded() && needs_same_access(&it.step.op, &first.step.op))
-        {
-            (notes.unproved_denials).insert(client.name.clone(), first.name(plan));
-        }
+
+    pub(crate) fn add(&mut self, other: &DenialEvidence) {
+        self.first = self.first.take().or_else(|| other.first.clone());
+        self.is_proved |= other.is_proved;
+    }
+
+    /// Returns the name of an expected denial, if no call is known to depend on the removals.
+    pub(crate) fn unproved(&self) -> Option<&str> {
+        self.first.as_deref().filter(|_| !self.is_proved)
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
         )
     };
     let callers = clients(&|it| !is_login(it));
-    let removals = FirstRemovals::new(plan, steps);
+    let removals = FirstRemovals::new(plan, steps, |_| true);
     // An expected denial proves nothing if the client was already denied before it lost any access.
     let needs_success =
         clients(&|it| !is_login(it) && !expects_failure(it) && !removals.precede(it));

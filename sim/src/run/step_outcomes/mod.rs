@@ -8,6 +8,7 @@ mod goals;
 mod outcome;
 mod removals;
 
+pub(crate) use denials::DenialEvidence;
 pub(super) use removals::is_removal;
 
 use super::RunOptions;
@@ -29,7 +30,7 @@ pub(super) fn check(
     let steps = outcomes(plan, history, notes);
     goals::note(plan, &steps, notes);
     if options.checks_steps() && !plan.expect.failing_steps {
-        denials::note(plan, &steps, notes);
+        notes.denials = DenialEvidence::of_run(plan, &steps);
     }
     let cancelled = steps
         .iter()

@@ -14,6 +14,8 @@ pub(super) struct StepOutcome<'r> {
     pub(super) position: (usize, usize),
     /// Name of the client, or of its copy.
     pub(super) client: &'r str,
+    /// Number of the login whose token the call presents.
+    pub(super) token: Option<u64>,
     /// Number of the call. A skipped step has that of the latest call.
     pub(super) call: u64,
     /// Number of the latest call when the step ended.
@@ -35,6 +37,7 @@ pub(super) fn outcomes<'r>(
             step: &client.steps[finished.step],
             position: (finished.client, finished.step),
             client: call.map_or(client.name.as_str(), |call| call.client),
+            token: call.and_then(|call| call.token),
             call: finished.call.unwrap_or(*latest_call),
             latest_call: *latest_call,
             outcome: call.and_then(|call| call.outcome),

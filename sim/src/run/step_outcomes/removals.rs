@@ -16,13 +16,20 @@ enum Affected<'p> {
 }
 
 impl FirstRemovals {
-    pub(super) fn new(plan: &Plan, steps: &[StepOutcome<'_>]) -> Self {
+    pub(super) fn new(
+        plan: &Plan,
+        steps: &[StepOutcome<'_>],
+        is_counted: fn(&PlanStep) -> bool,
+    ) -> Self {
         let mut first = BTreeMap::new();
         let note = |first: &mut BTreeMap<_, u64>, affected, call: u64| {
             let earliest = first.entry(affected).or_insert(call);
             *earliest = call.min(*earliest);
         };
-        for it in steps.iter().filter(|it| it.has_succeeded()) {
+        for it in steps
+            .iter()
+            .filter(|it| it.has_succeeded() && is_counted(it.step))
+        {
             if let Some(affected) = affected_by(&it.step.op) {
                 note(&mut first, affected, it.call);
             }
@@ -54,9 +61,15 @@ impl FirstRemovals {
     }
 }
 
-/// Whether `step` is meant to succeed, and may then end some access.
+/// Whether `step` is meant to succeed, and then takes something away from a user or a role.
 pub(in crate::run) fn is_removal(step: &PlanStep) -> bool {
-    affected_by(&step.op).is_some() && matches!(step.when.expect, None | Some(ExpectedOutcome::Ok))
+    let is_preparation = match &step.op {
+        Op::V2 { ask, .. } => matches!(ask, V2Ask::Enable {} | V2Ask::User { .. }),
+        op => matches!(op, Op::AuthEnable {} | Op::AuthDisable {}),
+    };
+    affected_by(&step.op).is_some()
+        && !is_preparation
+        && matches!(step.when.expect, None | Some(ExpectedOutcome::Ok))
 }
 
 fn affected_by(op: &Op) -> Option<Affected<'_>> {

@@ -32,6 +32,7 @@ use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
 
 struct ExploreCommandMonitor<'m> {
     args: &'m ValidatedArgs,
@@ -279,12 +280,17 @@ fn store_plain_run(spec: &RunSpec, directory: &mut ReportDirectory) -> Result<()
     Ok(())
 }
 
-/// Shards must have the same bounds, but a whole search replaces an earlier one with any bounds.
+/// Shards must have the same bounds, but may run from different paths. A whole search replaces an earlier one of the same
+/// file, with any bounds.
 fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {
     let name = format!("explore-{}-{}", spec.plan.name, spec.seed);
-    match command.shard {
-        Some(_) => format!("{name}-d{}-c{}", command.delays, command.crashes),
-        None => name,
+    match (command.shard, &spec.options.plan_file) {
+        (Some(_), _) => format!("{name}-d{}-c{}", command.delays, command.crashes),
+        (None, Some(file)) => format!(
+            "{name}-{:08x}",
+            xxh3_64(file.as_os_str().as_encoded_bytes()) >> 32
+        ),
+        (None, None) => name,
     }
 }
 
@@ -374,7 +380,7 @@ fn open_log(
         "{}-{}{bug}{server}{shard}.schedules",
         spec.plan.name, spec.seed
     );
-    let plan_hash = xxhash_rust::xxh3::xxh3_64(plan::text(&spec.plan).as_bytes());
+    let plan_hash = xxh3_64(plan::text(&spec.plan).as_bytes());
     let commit = COMMIT.unwrap_or("unknown");
     let identity = format!(
         "plan {plan_hash:016x}, commit {commit}, general {}{}",
