@@ -19,7 +19,7 @@ impl FirstRemovals {
     pub(super) fn new(
         plan: &Plan,
         steps: &[StepOutcome<'_>],
-        is_counted: fn(&PlanStep) -> bool,
+        is_counted: impl Fn(&StepOutcome<'_>) -> bool,
     ) -> Self {
         let mut first = BTreeMap::new();
         let note = |first: &mut BTreeMap<_, u64>, affected, call: u64| {
@@ -28,7 +28,7 @@ impl FirstRemovals {
         };
         for it in steps
             .iter()
-            .filter(|it| it.has_succeeded() && is_counted(it.step))
+            .filter(|it| it.has_succeeded() && is_counted(it))
         {
             if let Some(affected) = affected_by(&it.step.op) {
                 note(&mut first, affected, it.call);
@@ -56,8 +56,14 @@ impl FirstRemovals {
         })))
     }
 
+    /// Whether the removal for the client of `step` was sent before that step ended.
     pub(super) fn precede(&self, step: &StepOutcome<'_>) -> bool {
         self.0[step.position.0].is_some_and(|call| call <= step.latest_call)
+    }
+
+    /// Whether it was sent before that step began.
+    pub(super) fn precede_request(&self, step: &StepOutcome<'_>) -> bool {
+        self.0[step.position.0].is_some_and(|call| call < step.call)
     }
 }
 
