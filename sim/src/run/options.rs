@@ -35,7 +35,8 @@ pub struct RunOptions {
     pub observer: Option<Arc<dyn Observer>>,
     /// Virtual time at which to capture each member's state. The states are returned in `RunDiagnostics::members`.
     pub inspect_at: Option<Duration>,
-    /// CPU time after which a run that records no event is reported as an endless loop. The default is one minute.
+    /// CPU time after which a run that records no event is reported as an endless loop. The default is one minute,
+    /// which always applies to sequences.
     pub loop_limit: Option<Duration>,
     /// The etcd that the members run instead of Gatehouse. The plan must need nothing that `fuzz::unsupported_on_etcd`
     /// names.

@@ -5,8 +5,9 @@ use super::delay_windows::InjectedDelayTracker;
 use super::log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
 use super::options::RunOptions;
 use super::recorder::{HistoryRecorder, RecordedRun};
+use super::watchdog::{self, DEFAULT_LOOP_LIMIT};
 use super::workload::WorkloadEnvironment;
-use super::{etcd_verdict, time_limit, watchdog};
+use super::{etcd_verdict, time_limit};
 use crate::sequences;
 use crate::support::captured_log::{self, CapturedLog};
 use gatehouse::planted::{Bug, plant};
@@ -66,7 +67,8 @@ impl<'r> Simulation<'r> {
             self.log.clone(),
             self.log.subscriber(level, self.options.log.clone()),
         );
-        self.on_new_thread(move |plan| {
+        let loop_limit = self.options.loop_limit.unwrap_or(DEFAULT_LOOP_LIMIT);
+        self.on_new_thread(loop_limit, move |plan| {
             let delays = InjectedDelayTracker::install(&plan, seed, recorder.clone());
             // The send cannot fail, because the receiver outlives the thread.
             let _ = tracker_sender.send(delays.clone());
@@ -95,7 +97,8 @@ impl<'r> Simulation<'r> {
         for &check in listed.take_while(|_| self.etcd.is_none() && !self.recorder.has_failed()) {
             let (seed, recorder, log) =
                 (self.seed, self.recorder.clone(), self.options.log.clone());
-            self.on_new_thread(move |plan| {
+            // A sequence records no events, and can take seconds.
+            self.on_new_thread(DEFAULT_LOOP_LIMIT, move |plan| {
                 let (checked, last_random) = sequences::simulate(check, &plan, seed, log);
                 recorder.add_to_trace(&[last_random]);
                 recorder.report(checked.err());
@@ -120,13 +123,16 @@ impl<'r> Simulation<'r> {
 
     /// Runs `simulation` on a fresh thread, with the planted bug and the tuning values, and reports its panic. On a reused
     /// thread, the thread-local RNGs and hash tables left by an earlier run would affect this run.
-    fn on_new_thread(&self, simulation: impl FnOnce(Arc<Plan>) + Send + 'static) {
+    fn on_new_thread(
+        &self,
+        loop_limit: Duration,
+        simulation: impl FnOnce(Arc<Plan>) + Send + 'static,
+    ) {
         let thread = thread::Builder::new()
             .name(format!("seed-{}", self.seed))
             .stack_size(SIMULATION_STACK);
-        let (plan, bug, limit) = (Arc::clone(self.plan), self.bug, self.options.loop_limit);
-        let limit = limit.unwrap_or(watchdog::DEFAULT_LOOP_LIMIT);
-        let ended = watchdog::run_watched(thread, &self.recorder, limit, move || {
+        let (plan, bug) = (Arc::clone(self.plan), self.bug);
+        let ended = watchdog::run_watched(thread, &self.recorder, loop_limit, move || {
             plant(bug);
             for (name, value) in &plan.tuning {
                 gatehouse::tuning::set(name, *value);

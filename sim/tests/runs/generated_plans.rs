@@ -8,6 +8,7 @@ use gatehouse_sim::plan::{Fault, FaultKind, Plan};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The beginnings of the names of the calls that need a permission.
 const KINDS_WITH_PERMISSIONS: &str = "put get delete txn watch lease-revoke lease-keep-alive lease-time-to-live leases lock unlock \
@@ -307,4 +308,15 @@ fn generated_calls_have_numbers_outside_their_valid_ranges() {
         });
     }
     assert_eq!(negative.len(), 7, "{negative:?}");
+}
+
+#[test]
+fn short_limit_for_loops_does_not_end_a_sequence() {
+    let text = "version = 1\nname = 'p'\ncluster.members = 1\nchecks = ['recovery-sequence']";
+    let options = RunOptions {
+        loop_limit: Some(Duration::from_millis(200)),
+        ..RunOptions::default()
+    };
+    let run = run(&toml::from_str::<Plan>(text).unwrap().into(), 1, &options);
+    assert!(run.verdict.is_ok(), "{}", run.verdict);
 }
