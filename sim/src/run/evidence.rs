@@ -5,9 +5,10 @@
 //! must have. Without either, the verdict is `undecided`. Generated plans and the cells of the matrix have their own proofs.
 
 use super::batch::RunSpec;
+use super::denial_evidence::DenialEvidence;
 use super::finished::FinishedRun;
 use super::run;
-use super::step_outcomes::{DenialEvidence, is_removal};
+use super::step_outcomes::is_removal;
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunVariation};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;

@@ -1,7 +1,7 @@
 //! Completes the list of the goals that a run has missed. [`Evidence`](super::Evidence) turns it into a verdict.
 
+use super::denial_evidence::DenialEvidence;
 use super::finished::FinishedRun;
-use super::step_outcomes::DenialEvidence;
 use super::{etcd_verdict, faults};
 use crate::run_name::is_generated;
 use gatehouse_clients::plan::Plan;

@@ -12,6 +12,7 @@ mod cpu_time;
 mod credentials;
 mod delay_points;
 mod delay_windows;
+mod denial_evidence;
 mod etcd_verdict;
 mod evidence;
 mod expectations;

@@ -8,7 +8,7 @@ use gatehouse_clients::environment::FinishedStep;
 
 use gatehouse_clients::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
 
-use crate::run::step_outcomes::DenialEvidence;
+use crate::run::denial_evidence::DenialEvidence;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;

@@ -3,62 +3,41 @@
 
 use super::outcome::StepOutcome;
 use super::removals::{FirstRemovals, is_removal};
+use crate::run::denial_evidence::DenialEvidence;
 use gatehouse_clients::plan::ExpectedOutcome::{self, Denied, Refused};
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::operations::needed_access;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The evidence of one or more runs about a plan's expected denials.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DenialEvidence {
-    /// Name of the first step that expected a denial after a removal, and got it.
-    first: Option<String>,
-    /// Whether some call has had one answer with the removals, and another without them.
-    is_proved: bool,
-}
-
-impl DenialEvidence {
-    pub(super) fn of_run(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence {
-        // Around a revocation that is undone, an expected denial may well concern an access that never existed.
-        let mut last_grants = BTreeMap::new();
-        for it in steps.iter().filter(|it| it.has_succeeded()) {
-            if let Op::GrantRole { role, .. } | Op::GrantPermission { role, .. } = &it.step.op {
-                last_grants.insert(role, it.call);
-            }
+pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence {
+    // Around a revocation that is undone, an expected denial may well concern an access that never existed.
+    let mut last_grants = BTreeMap::new();
+    for it in steps.iter().filter(|it| it.has_succeeded()) {
+        if let Op::GrantRole { role, .. } | Op::GrantPermission { role, .. } = &it.step.op {
+            last_grants.insert(role, it.call);
         }
-        let is_undone = |it: &StepOutcome<'_>| {
-            matches!(&it.step.op, Op::RevokeRole { role, .. } | Op::RevokePermission { role, .. }
+    }
+    let is_undone = |it: &StepOutcome<'_>| {
+        matches!(&it.step.op, Op::RevokeRole { role, .. } | Op::RevokePermission { role, .. }
                 if last_grants.get(role).is_some_and(|call| *call > it.call))
-        };
-        let removals = FirstRemovals::new(plan, steps, |it| is_removal(it.step) && !is_undone(it));
-        let (mut evidence, mut allowed) = (DenialEvidence::default(), BTreeSet::new());
-        for it in steps {
-            let access = (it.client, it.token, needed_access(&it.step.op));
-            if it.is_allowed() == Some(false) && removals.precede_request(it) {
-                evidence.is_proved |= allowed.contains(&access);
-                // No misspelt key makes a token invalid.
-                if matches!(it.step.when.expect, Some(Denied | Refused)) && evidence.first.is_none()
-                {
-                    evidence.first = Some(it.name(plan));
-                }
-            } else if it.is_allowed() == Some(true) && !access.2.is_empty() {
-                allowed.insert(access);
+    };
+    let removals = FirstRemovals::new(plan, steps, |it| is_removal(it.step) && !is_undone(it));
+    let (mut evidence, mut allowed) = (DenialEvidence::default(), BTreeSet::new());
+    for it in steps {
+        let access = (it.client, it.token, needed_access(&it.step.op));
+        if it.is_allowed() == Some(false) && removals.precede_request(it) {
+            evidence.is_proved |= allowed.contains(&access);
+            // No misspelt key makes a token invalid.
+            if matches!(it.step.when.expect, Some(Denied | Refused)) && evidence.first.is_none() {
+                evidence.first = Some(it.name(plan));
             }
-            evidence.is_proved |= shows_missing_removal(it);
+        } else if it.is_allowed() == Some(true) && !access.2.is_empty() {
+            allowed.insert(access);
         }
-        evidence
+        evidence.is_proved |= shows_missing_removal(it);
     }
-
-    pub(crate) fn add(&mut self, other: &DenialEvidence) {
-        self.first = self.first.take().or_else(|| other.first.clone());
-        self.is_proved |= other.is_proved;
-    }
-
-    /// Returns the name of an expected denial, if no call is known to depend on the removals.
-    pub(crate) fn unproved(&self) -> Option<&str> {
-        self.first.as_deref().filter(|_| !self.is_proved)
-    }
+    evidence
 }
 
 /// Whether a forbidden call was not denied, or a password did not work, as happens in a run without the removals.

@@ -8,7 +8,6 @@ mod goals;
 mod outcome;
 mod removals;
 
-pub(crate) use denials::DenialEvidence;
 pub(super) use removals::is_removal;
 
 use super::RunOptions;
@@ -30,7 +29,7 @@ pub(super) fn check(
     let steps = outcomes(plan, history, notes);
     goals::note(plan, &steps, notes);
     if options.checks_steps() && !plan.expect.failing_steps {
-        notes.denials = DenialEvidence::of_run(plan, &steps);
+        notes.denials = denials::evidence(plan, &steps);
     }
     let cancelled = steps
         .iter()
