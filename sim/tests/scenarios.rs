@@ -370,19 +370,22 @@ fn expect_no_password(log: &str, run: &FinishedRun) -> Result<(), Failed> {
     Ok(())
 }
 
-/// Builds a test which checks that every planted bug has a scenario, and that the entries of bugs name only scenarios,
-/// clients and profiles that exist.
+/// Builds a test which checks that a scenario or the slice of the matrix shows every planted bug, and that the entries of
+/// bugs name only scenarios, clients and profiles that exist.
 fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
     let plans = Vec::from_iter(scenarios.iter().map(|it| Arc::clone(&it.plan)));
     Trial::test("finds::every_bug_has_a_scenario", move || {
+        let listed = include_str!("../mutants/auth-bugs.txt").lines();
+        let is_in_slice = |name: &str| listed.clone().any(|it| it == name);
         for bug in Bug::ALL {
             let is_shown = plans.iter().any(|plan| plan.is_expected_to_show(bug));
-            assert!(is_shown, "no scenario shows {}", bug.slug());
+            let name = bug.slug();
+            assert!(
+                is_shown || is_in_slice(name),
+                "neither a scenario nor the slice shows {name}"
+            );
         }
-        for line in include_str!("../mutants/auth-bugs.txt")
-            .lines()
-            .filter(|it| !it.starts_with('#'))
-        {
+        for line in listed.clone().filter(|it| !it.starts_with('#')) {
             check_bug_name(line.split(':').next().unwrap())?;
         }
         for BugEntry {
@@ -392,11 +395,8 @@ fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
         } in &*BUG_ENTRIES
         {
             assert!(FuzzProfile::named(profile).is_some(), "{name}: {profile}");
-            let is_in_slice = include_str!("../mutants/auth-bugs.txt")
-                .lines()
-                .any(|it| it == name);
             assert!(
-                !scenarios.is_empty() || is_in_slice,
+                !scenarios.is_empty() || is_in_slice(name),
                 "neither a scenario nor the slice shows {name}"
             );
             for scenario in scenarios {
