@@ -208,7 +208,7 @@ pub(super) fn renamed_if_edited(mut scenario: Scenario) -> Scenario {
             .flat_map(|it| generated_plans(profile, *it));
         // The generator may have changed since `fuzz` stored the plan beside its history.
         let is_stored = || {
-            load_history(&scenario.file.with_extension("jsonl")).is_ok_and(|it| {
+            load_history(scenario.file.with_extension("jsonl")).is_ok_and(|it| {
                 (&it.header.scenario, it.header.plan_hash.as_ref())
                     == (&scenario.plan.name, Some(&hash))
             })
