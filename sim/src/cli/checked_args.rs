@@ -155,10 +155,8 @@ impl ValidatedArgs {
 
     /// Like [`Self::options`], for the plan in `file`, which may also be the name of a built-in plan.
     pub(crate) fn options_for(&self, file: &Path, bug: Option<Bug>) -> RunOptions {
-        // The copy beside a history stands for the file that it came from.
-        let is_copy = file.with_extension("jsonl").is_file();
         RunOptions {
-            plan_file: (!is_copy).then(|| file.canonicalize().as_deref().unwrap_or(file).into()),
+            plan_file: Some(file.canonicalize().as_deref().unwrap_or(file).into()),
             ..self.options(bug)
         }
     }

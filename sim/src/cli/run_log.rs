@@ -46,13 +46,22 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
         return Ok(LatestRuns::default());
     }
     let (mut latest, mut outdated) = (BTreeMap::new(), BTreeSet::new());
-    let mut current_plans = BTreeMap::new();
+    let (mut current_plans, mut sources) = (BTreeMap::new(), BTreeMap::new());
+    let directory = directory.canonicalize().map_err(with_path(directory))?;
     for line in BufReader::new(File::open(&file).map_err(with_path(&file))?).split(b'\n') {
         // A killed command can leave half a line. If that run failed, its history still counts.
         if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
             // Coverage is required only of generated plans.
             run.marks.clear();
             outdated.extend(run.history_name().map(ToOwned::to_owned));
+            // The copy of a plan beside a history stands for the file that it came from.
+            if let Some(source) = run.plan_file.as_ref().and_then(|it| sources.get(it)) {
+                run.plan_file.clone_from(source);
+            }
+            if let Some(history) = run.history_name() {
+                let copy = directory.join(history).with_extension("toml");
+                sources.insert(copy.display().to_string(), run.plan_file.clone());
+            }
             let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
             let scenario = original_name(&run.scenario).to_owned();
             current_plans.insert((scenario.clone(), server.clone()), run.plan_hash.clone());
@@ -65,8 +74,6 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             );
             let same_name: &mut Vec<StoredRunResult> =
                 latest.entry((name, run.general)).or_default();
-            let same_plan = same_name.iter().find(|it| it.plan_hash == run.plan_hash);
-            run.plan_file = run.plan_file.or_else(|| same_plan?.plan_file.clone());
             same_name.retain(|earlier| !replaces(&run, earlier));
             same_name.push(run);
         }

@@ -78,6 +78,8 @@ fn pass_of_one_plan_hides_no_failure_of_another_with_its_name() {
     let report = tempfile::tempdir().unwrap();
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let history = report.path().join("mine-1.jsonl").display().to_string();
+    // A history beside a plan does not make that plan a copy of another.
+    write(folders[1].path().join("mine.jsonl"), "").unwrap();
     for (command, folder, expect, code) in [
         ("run", 0, "denied", 1),
         ("run", 1, "ok", 1),
