@@ -6,7 +6,7 @@ use gatehouse::planted::Bug;
 use gatehouse_clients::fuzz::{self, FuzzProfile};
 use gatehouse_judge::coverage::{Rule, RuleCoverage};
 use gatehouse_judge::record::Op;
-use gatehouse_sim::plan::Plan;
+use gatehouse_sim::plan::{MaxStaleness, Plan};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;
 
@@ -26,8 +26,9 @@ const IDLE_TOKENS: PlanFilter = |plan| plan.tokens.ttl_ms < 60_000;
 const STALENESS: PlanFilter = |plan| plan.cluster.staleness_bound_ms().is_some();
 const STREAMS: PlanFilter = |plan| WATCHES(plan) || LOCKS(plan);
 
-/// The bugs about a deadline. The filters save the time of plans that lack the bug's feature.
-const BUGS: [(&str, PlanFilter); 27] = [
+/// The bugs about a deadline. The filters save the time of plans that lack the bug's feature. The nightly job
+/// `matrix-bugs` looks for those that need a change of access at a lagging member.
+const BUGS: [(&str, PlanFilter); 23] = [
     ("lease-timing/c", LEASES),
     ("unanswered-read/a", |_| true),
     ("lock-misses-its-turn", LOCKS),
@@ -52,14 +53,14 @@ const BUGS: [(&str, PlanFilter); 27] = [
     ("token-lifetime/a", IDLE_TOKENS),
     ("token-lifetime/b", IDLE_TOKENS),
     ("token-lifetime/d", IDLE_TOKENS),
-    ("token-lifetime/e", IDLE_TOKENS),
+    ("token-lifetime/e", |plan| {
+        IDLE_TOKENS(plan) && plan.cluster.max_staleness_ms == Some(MaxStaleness::Off)
+    }),
     ("token-lifetime/f", |plan| {
         IDLE_TOKENS(plan) && plan.faults.len() > 3
     }),
-    ("stale-alarm/a", |plan| plan.cluster.quota_bytes.is_some()),
-    ("stale-alarm/b", |plan| plan.cluster.quota_bytes.is_some()),
     ("removed-member-proposes", |plan| {
-        calls(plan, |op| matches!(op, Op::MemberRemove { .. }))
+        plan.cluster.members > 2 && calls(plan, |op| matches!(op, Op::MemberRemove { .. }))
     }),
     ("watch-resumes-too-early", |plan| {
         WATCHES(plan) && calls(plan, |op| *op == Op::AuthEnable {})
@@ -68,10 +69,6 @@ const BUGS: [(&str, PlanFilter); 27] = [
         STALENESS(plan)
             && plan.setup.iter().all(|step| step.op != Op::AuthEnable {})
             && calls(plan, |op| *op == Op::AuthEnable {})
-    }),
-    ("max-staleness/b", STALENESS),
-    ("max-staleness/c", |plan| {
-        STALENESS(plan) && plan.cluster.v2_checked_by_receiver
     }),
     ("auto-compaction/b", |plan| plan.cluster.retention.is_some()),
 ];

@@ -157,7 +157,7 @@ pub(super) fn windows(
     let mut windows = Vec::new();
     for name in DelayWindow::names() {
         let preempts = name == DelayWindow::PREEMPTION;
-        // Only the workload of `topics::running_backups` allows for slow backups.
+        // Only the workload of `topics::look_alikes` allows for slow backups.
         if name == ServerDelayPoint::BackupChunkToNext.name()
             || rng.chance(if preempts { 0.5 } else { 0.65 })
         {

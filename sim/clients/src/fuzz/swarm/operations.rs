@@ -111,7 +111,13 @@ impl Generator {
             let others = Vec::from_iter(serving.into_iter().filter(|it| *it != member));
             let (at, op) = (self.rng.one_of(&others), Op::MemberRemove { old: member });
             let removal = self.call(PlanStep::plain(op), ROOT, at, Sender::Main);
-            self.race_with_call(&mut racers, removal);
+            // Without stalls, only a slow link lets a member accept calls after its removal.
+            let may_lag = !self.target.has(Feature::Stalls) && !self.mix.faults.is_empty();
+            if may_lag && self.rng.clone().named("lag").chance(0.6) {
+                self.race_behind_slow_link(&mut racers, removal, (others, member));
+            } else {
+                self.race_with_call(&mut racers, removal);
+            }
             self.script
                 .pause(u64::from(leads) * 2 * self.script.plan.cluster.election_ms);
             let may_wipe = self.target == Target::Etcd && !self.mix.forces && !self.has_lost_data();

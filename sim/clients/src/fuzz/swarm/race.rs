@@ -13,7 +13,9 @@ use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::focused_builder::ANONYMOUS;
 use crate::fuzz::ops::plain_get;
 use crate::fuzz::steps::exactly;
-use crate::plan::{MemberSelector, PlanStep, RandomRange, Stall, TIMEOUT_MS};
+use crate::plan::{
+    FaultKind, LinkDirection, MemberSelector, PlanStep, RandomRange, Stall, TIMEOUT_MS,
+};
 use gatehouse_judge::operations::{is_auth_change, may_write};
 use gatehouse_judge::record::Op;
 
@@ -199,6 +201,25 @@ impl Generator {
             _ => stall_ms,
         };
         self.race_in_order(racers, rival, order, stall_ms);
+    }
+
+    /// Starts the racers when `rival` has returned, but before `member` has heard of it from the `others`.
+    pub(super) fn race_behind_slow_link(
+        &mut self,
+        racers: &mut [Call],
+        rival: Option<Call>,
+        (others, member): (Vec<u64>, u64),
+    ) {
+        let (lag_ms, mut when) = (self.lag_ms(), self.fault_time(0));
+        when.for_ms = Some(exactly(2 * lag_ms));
+        let link = FaultKind::SlowLink {
+            a: MemberSelector::group(others),
+            b: MemberSelector::group([member]),
+            ms: exactly(lag_ms),
+            direction: LinkDirection::OneWay,
+        };
+        self.push_fault(link, when);
+        self.race_in_order(racers, rival, Order::AfterRival, None);
     }
 
     /// Returns the length of the many short stalls that let a change finish elsewhere, and leave one member behind.

@@ -9,8 +9,8 @@ use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{login_as, password, plain_get, plain_put, serializable_get};
 use crate::fuzz::steps::{LEADER, after, login_step, new_client};
 use crate::plan::{
-    FaultKind, LinkDirection, MemberSelector, MessageFaultRates, PlanStep, RandomRange,
-    TokenForgery,
+    FaultKind, LinkDirection, MaxStaleness, MemberSelector, MessageFaultRates, PlanStep,
+    RandomRange, TokenForgery,
 };
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -143,6 +143,8 @@ fn add_lasting_faults(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
             }
         }
         _ => {
+            // With the default bound, that member would serve no read, however young the token.
+            builder.plan.cluster.max_staleness_ms = Some(MaxStaleness::Off);
             let (member, direction) = (MemberSelector::One(rng.between(1, 3)), LinkDirection::Both);
             builder.add_fault(
                 FaultKind::CutOff { member, direction },
