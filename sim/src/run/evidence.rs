@@ -159,7 +159,7 @@ impl Evidence {
         let setup = std::mem::take(&mut control.setup);
         control.replace_steps(is_removal);
         let control = Arc::new(Plan { setup, ..control });
-        let first = spec.plan.seeds.first().copied().unwrap_or(1);
+        let first = spec.plan.first_seed();
         for seed in (0..CONTROL_SEEDS).map(|it| first.wrapping_add(it)) {
             if self.denials.unproved().is_some() {
                 self.denials

@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 
 fn spec(plan: Plan) -> RunSpec {
     RunSpec {
-        seed: plan.seeds.first().copied().unwrap_or(1),
+        seed: plan.first_seed(),
         plan: plan.into(),
         options: RunOptions::default(),
     }

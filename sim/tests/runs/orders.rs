@@ -40,7 +40,7 @@ fn plan(call: &str, change: &str, rest: &str) -> Plan {
 
 fn search(plan: Plan, bug: Option<&str>) -> OrderSummary {
     let spec = RunSpec {
-        seed: plan.seeds.first().copied().unwrap_or(1),
+        seed: plan.first_seed(),
         plan: Arc::new(plan),
         options: RunOptions {
             bug: bug.map(|slug| Bug::named(slug)[0]),

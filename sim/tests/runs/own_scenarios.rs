@@ -115,7 +115,7 @@ fn shrunk_plan_fails_with_its_bug_and_passes_without_it() {
     for (slug, plan) in &plans[..thorough(1, 30)] {
         let mut plan = Plan::clone(plan);
         plan.bug = Some((*slug).to_owned());
-        plan.seeds = vec![plan.seeds.first().copied().unwrap_or(1)];
+        plan.seeds = vec![plan.first_seed()];
         let mut shrunk = shrunk(&plan, thorough(60, 250));
         eprintln!("{slug}: {} of {} calls", shrunk.calls(), plan.calls());
         let again = run(

@@ -48,8 +48,7 @@ impl SelectedPlanAndSeed {
         name: Option<SimulationRunId>,
         args: &ValidatedArgs,
     ) -> Result<SelectedPlanAndSeed, CommandError> {
-        let first_seed = scenario.plan.seeds.first().copied().unwrap_or(1);
-        let name = name.unwrap_or_else(|| SimulationRunId::from(first_seed));
+        let name = name.unwrap_or_else(|| scenario.plan.first_seed().into());
         let plan = args.adapted(&scenario.plan).map_err(CommandError::Usage)?;
         Ok(SelectedPlanAndSeed::new(
             &plan,
