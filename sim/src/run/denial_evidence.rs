@@ -1,17 +1,25 @@
 //! The evidence of one or more runs that a plan's expected denials depend on its removals of access.
 
+use std::collections::BTreeSet;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DenialEvidence {
     /// Name of the first step that expected a denial after a removal, and got it.
     pub(super) first: Option<String>,
     /// Whether some call has had one answer with the removals, and another without them.
     pub(super) is_proved: bool,
+    /// Positions of the logins that have succeeded. One that was also refused depends on a change of its password.
+    pub(super) accepted_logins: BTreeSet<(usize, usize)>,
+    pub(super) refused_logins: BTreeSet<(usize, usize)>,
 }
 
 impl DenialEvidence {
     pub(crate) fn add(&mut self, other: &DenialEvidence) {
         self.first = self.first.take().or_else(|| other.first.clone());
-        self.is_proved |= other.is_proved;
+        self.accepted_logins.extend(&other.accepted_logins);
+        self.refused_logins.extend(&other.refused_logins);
+        self.is_proved |=
+            other.is_proved || !self.accepted_logins.is_disjoint(&self.refused_logins);
     }
 
     /// Returns the name of an expected denial, if no call is known to depend on the removals.

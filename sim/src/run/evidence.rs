@@ -9,7 +9,7 @@ use super::denial_evidence::DenialEvidence;
 use super::finished::FinishedRun;
 use super::run;
 use super::step_outcomes::is_removal;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunVariation};
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunVariation};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::Op;
@@ -155,10 +155,7 @@ impl Evidence {
         if self.denials.unproved().is_none() || !self.verdict().is_ok() {
             return;
         }
-        let mut control = Plan::clone(&spec.plan);
-        let setup = std::mem::take(&mut control.setup);
-        control.replace_steps(is_removal);
-        let control = Arc::new(Plan { setup, ..control });
+        let control = without_steps(&spec.plan, is_removal);
         let first = spec.plan.first_seed();
         for seed in (0..CONTROL_SEEDS).map(|it| first.wrapping_add(it)) {
             if self.denials.unproved().is_some() {
@@ -191,9 +188,8 @@ impl Evidence {
         if !lacks_allowed && !lacks_denied || !self.verdict().is_ok() {
             return;
         }
-        let mut control = Plan::clone(&spec.plan);
-        control.replace_steps(|step| step.when.label.as_deref() == Some(change));
-        let control = run(&Arc::new(control), spec.seed, &spec.options);
+        let control = without_steps(&spec.plan, |it| it.when.label.as_deref() == Some(change));
+        let control = run(&control, spec.seed, &spec.options);
         let is_allowed = control.notes.racing_answers.get(call).copied();
         if lacks_allowed && is_allowed != Some(true) {
             self.add_doubt([format!(
@@ -206,6 +202,16 @@ impl Evidence {
             )]);
         }
     }
+}
+
+/// Replaces the clients' unwanted steps by reads, so that all other steps keep their places and times.
+fn without_steps(plan: &Plan, is_unwanted: impl Fn(&PlanStep) -> bool) -> Arc<Plan> {
+    let mut plan = plan.clone();
+    let steps = plan.clients.iter_mut().flat_map(|it| &mut it.steps);
+    steps
+        .filter(|step| is_unwanted(step))
+        .for_each(PlanStep::replace_by_read);
+    plan.into()
 }
 
 /// Describes the order or the delay that the name of `run` has, but the run lacks.

@@ -224,6 +224,11 @@ fn expected_denial_must_depend_on_a_removal() {
         "'revoke-role', user = 'alice', role = 'app'",
         "'change-password', user = 'alice', password = 'q'",
     );
+    let recreated_role = ADMIN.replace(
+        "'revoke-role', user = 'alice', role = 'app', wait_for = 'first'",
+        "'role-delete', role = 'app', wait_for = 'first' }, { do = 'role-add', role = 'app' },
+         { do = 'grant-role', user = 'alice', role = 'app'",
+    );
     let (other_key, login) = (
         "do = 'put', key = 'aa', expect = 'denied'",
         "do = 'login', user = 'alice', password = 'q'",
@@ -266,6 +271,8 @@ fn expected_denial_must_depend_on_a_removal() {
             true,
         ),
         (&new_password, &[login, other_key], true),
+        (ADMIN, &[other_key, login], false),
+        (&recreated_role, &[other_key], true),
     ] {
         let step = |call| format!(", {{ {call}, wait_for = 'revoke' }}");
         let alice = first.to_owned() + &String::from_iter(calls.iter().map(step));
@@ -274,6 +281,33 @@ fn expected_denial_must_depend_on_a_removal() {
         let problem = "no expected denial depends on a removal";
         assert!(is_ok || verdict.sentence.contains(problem), "{verdict}");
     }
+}
+
+#[test]
+fn run_without_the_removals_keeps_their_pauses() {
+    let admin = ADMIN.replace(
+        "label = 'revoke' }",
+        "after_ms = 1000 }, { do = 'grant-permission', role = 'other', grant = { kind = 'read', key = 'b' } },
+         { do = 'grant-role', user = 'alice', role = 'other', label = 'revoke' }",
+    );
+    // Without the pause, the read would follow the grant.
+    let alice = ALICE.replace(
+        "{ do = 'put', key = 'a', wait_for",
+        "{ do = 'get', key = 'b', after_ms = 500, expect = 'denied' },
+         { do = 'put', key = 'aa', expect = 'denied', wait_for",
+    );
+    let verdict = conclusion(plan_with(&admin, &alice), &[]);
+    assert!(verdict.sentence.contains("no expected denial"), "{verdict}");
+}
+
+#[test]
+fn refusal_of_a_call_without_credentials_needs_no_removal() {
+    let mut plan = plan_with(ADMIN, ALICE);
+    let anonymous = "name = 'anonymous'
+        steps = [{ do = 'get', key = 'a', wait_for = 'revoke', expect = 'refused' }]";
+    plan.clients.push(toml::from_str(anonymous).unwrap());
+    let verdict = conclusion(plan, &[]);
+    assert!(verdict.is_ok(), "{verdict}");
 }
 
 #[test]

@@ -52,9 +52,7 @@ impl Plan {
                 return true;
             }
             count += 1;
-            (step.when.issue, step.when.resume) = (None, false);
-            (step.when.at_revision, step.when.unread_ms) = (None, None);
-            step.op = Op::get("a", "", 0);
+            step.replace_by_read();
             step.when.label.is_some()
         };
         self.setup.retain_mut(&mut keep);
@@ -65,5 +63,14 @@ impl Plan {
             self.clients.retain(|client| !client.steps.is_empty());
         }
         count
+    }
+}
+
+impl PlanStep {
+    /// Replaces the step's call by a plain read, which keeps its label, its waits and its pause.
+    pub fn replace_by_read(&mut self) {
+        (self.when.issue, self.when.resume) = (None, false);
+        (self.when.at_revision, self.when.unread_ms) = (None, None);
+        self.op = Op::get("a", "", 0);
     }
 }
