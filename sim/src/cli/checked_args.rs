@@ -4,6 +4,7 @@
 use crate::cli::error::CommandError;
 use crate::cli::etcd;
 use crate::cli::options::{CommonOptions as Typed, OutputFormat};
+use crate::cli::run_log;
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::Etcd;
@@ -156,7 +157,7 @@ impl ValidatedArgs {
     /// Like [`Self::options`], for the plan in `file`, which may also be the name of a built-in plan.
     pub(crate) fn options_for(&self, file: &Path, bug: Option<Bug>) -> RunOptions {
         RunOptions {
-            plan_file: Some(file.canonicalize().as_deref().unwrap_or(file).into()),
+            plan_file: run_log::source_of(file).map(Into::into),
             ..self.options(bug)
         }
     }

@@ -69,6 +69,8 @@ struct RunJsonLine<'r> {
     #[serde(skip_serializing_if = "Option::is_none")]
     plan_file: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    missed_bug: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     general: bool,
 }
 
@@ -98,6 +100,7 @@ pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Resu
     line.cpu_ms = Some(run.notes.cpu_time.as_millis());
     line.plan_hash = run.history.header.plan_hash.as_deref();
     line.plan_file = (run.notes.plan_file.as_ref()).map(|it| it.display().to_string());
+    line.missed_bug = run.bug.is_some() && !run.found_bug();
     json_line(&mut bytes, &line).map(|()| bytes)
 }
 
@@ -140,6 +143,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         cpu_ms: None,
         plan_hash: None,
         plan_file: None,
+        missed_bug: false,
         general: run.history.header.general,
     }
 }

@@ -42,6 +42,9 @@ pub(crate) struct StoredRunResult {
     pub(crate) plan_hash: Option<String>,
     #[serde(default)]
     pub(crate) plan_file: Option<String>,
+    /// Whether the run had a planted bug and did not show it, even if it failed.
+    #[serde(default)]
+    pub(crate) missed_bug: bool,
     /// Whether the expectations of its steps were not checked.
     #[serde(default)]
     pub(crate) general: bool,
@@ -86,6 +89,7 @@ impl StoredRunResult {
             cpu_ms: 0,
             plan_hash: header.plan_hash.clone(),
             plan_file: None,
+            missed_bug: false,
             general: header.general,
             marks: marks::count(history),
             rules: RuleCoverage::default(),

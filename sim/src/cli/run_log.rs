@@ -6,13 +6,14 @@ use super::results_file::StoredRunResult;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::run::FinishedRun;
+use gatehouse_sim::plan;
+use gatehouse_sim::run::{FinishedRun, plan_hash};
 use gatehouse_sim::run_name::{is_generated, original_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The extension keeps the file out of `*.jsonl`, by which scripts select histories.
 const FILE: &str = "runs.ndjson";
@@ -22,6 +23,18 @@ pub(crate) struct LatestRuns {
     pub(crate) runs: Vec<StoredRunResult>,
     /// File name of each history whose run has a later result.
     pub(crate) outdated: BTreeSet<OsString>,
+}
+
+impl LatestRuns {
+    /// Adds to `run`, which was read from a history, what only the log records.
+    pub(crate) fn complete(&self, run: &mut StoredRunResult) {
+        let name = run.history_name();
+        let mut runs = self.runs.iter();
+        if let Some(logged) = runs.find(|it| name.is_some() && it.history_name() == name) {
+            (run.cpu_ms, run.missed_bug) = (logged.cpu_ms, logged.missed_bug);
+            run.rules = logged.rules.clone();
+        }
+    }
 }
 
 pub(crate) fn append(
@@ -40,64 +53,82 @@ pub(crate) fn append(
         .map_err(|cause| HistoryError::Io { file, cause })
 }
 
-pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
-    let file = directory.join(FILE);
-    if !file.is_file() {
-        return Ok(LatestRuns::default());
-    }
-    let (mut latest, mut outdated) = (BTreeMap::new(), BTreeSet::new());
-    let (mut current_plans, mut sources) = (BTreeMap::new(), BTreeMap::new());
-    let directory = directory.canonicalize().map_err(with_path(directory))?;
-    for line in BufReader::new(File::open(&file).map_err(with_path(&file))?).split(b'\n') {
-        // A killed command can leave half a line. If that run failed, its history still counts.
-        if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
-            // Coverage is required only of generated plans.
-            run.marks.clear();
-            outdated.extend(run.history_name().map(ToOwned::to_owned));
-            // The copy of a plan beside a history stands for the file that it came from.
-            if let Some(source) = run.plan_file.as_ref().and_then(|it| sources.get(it)) {
-                run.plan_file.clone_from(source);
+/// Returns all results in the log, from the oldest to the latest.
+fn results(directory: &Path) -> io::Result<Vec<StoredRunResult>> {
+    let (file, mut runs) = (directory.join(FILE), Vec::new());
+    if file.is_file() {
+        for line in BufReader::new(File::open(&file).map_err(with_path(&file))?).split(b'\n') {
+            // A killed command can leave half a line. If that run failed, its history still counts.
+            if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
+                // Coverage is required only of generated plans.
+                run.marks.clear();
+                runs.push(run);
             }
-            if let Some(history) = run.history_name() {
-                let copy = directory.join(history).with_extension("toml");
-                sources.insert(copy.display().to_string(), run.plan_file.clone());
-            }
-            let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
-            let scenario = original_name(&run.scenario).to_owned();
-            current_plans.insert((scenario.clone(), server.clone()), run.plan_hash.clone());
-            let name = (
-                scenario,
-                run.bug.clone(),
-                run.seed,
-                run.variation.clone(),
-                server,
-            );
-            let same_name: &mut Vec<StoredRunResult> =
-                latest.entry((name, run.general)).or_default();
-            same_name.retain(|earlier| !replaces(&run, earlier));
-            same_name.push(run);
         }
+    }
+    Ok(runs)
+}
+
+/// Returns the file under which the runs of the plan in `file` are logged. An unedited copy beside a history stands for
+/// its source, which is `None` for a generated plan.
+pub(crate) fn source_of(file: &Path) -> Option<PathBuf> {
+    let history = file.with_extension("jsonl");
+    let logged = || {
+        let hash = Some(plan_hash(&plan::read(file).ok()?));
+        let mut runs = results(file.parent()?).ok()?.into_iter();
+        runs.find(|it| it.history_name() == history.file_name() && it.plan_hash == hash)
+    };
+    match history.is_file().then(logged).flatten() {
+        Some(run) => run.plan_file.map(PathBuf::from),
+        None => Some(file.canonicalize().unwrap_or_else(|_| file.to_owned())),
+    }
+}
+
+pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
+    // The plan hash of the latest run of each plan file, and of each history.
+    let (mut current_plans, mut stored_plans) = (BTreeMap::new(), BTreeMap::new());
+    let mut latest = BTreeMap::new();
+    for run in results(directory)? {
+        let history = run.history_name().map(ToOwned::to_owned);
+        stored_plans.extend(history.map(|name| (name, run.plan_hash.clone())));
+        let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
+        let scenario = original_name(&run.scenario).to_owned();
+        let source = (scenario.clone(), server.clone(), run.plan_file.clone());
+        current_plans.insert(source, run.plan_hash.clone());
+        let name = (
+            scenario,
+            run.bug.clone(),
+            run.seed,
+            run.variation.clone(),
+            server,
+        );
+        let same_name: &mut Vec<StoredRunResult> = latest.entry((name, run.general)).or_default();
+        same_name.retain(|earlier| !replaces(&run, earlier));
+        same_name.push(run);
     }
     // A pass says nothing about the edited plan. A failure counts until its seed has passed.
     let mut runs = Vec::new();
     for (((scenario, .., server), _), same_name) in latest {
-        let current = &current_plans[&(scenario, server)];
         runs.extend(same_name.into_iter().filter(|run| {
+            let source = (scenario.clone(), server.clone(), run.plan_file.clone());
             run.verdict != VerdictKind::Ok
                 || is_generated(&run.scenario)
-                || run.plan_hash == *current
+                || run.plan_hash == current_plans[&source]
         }));
     }
-    for name in runs.iter().filter_map(StoredRunResult::history_name) {
-        outdated.remove(name);
+    let mut outdated = BTreeSet::from_iter(stored_plans.keys().cloned());
+    for run in &mut runs {
+        match run.history_name() {
+            Some(name) if stored_plans[name] == run.plan_hash => _ = outdated.remove(name),
+            // Another plan with this name has replaced the history.
+            _ => run.history = None,
+        }
     }
     Ok(LatestRuns { runs, outdated })
 }
 
 /// Whether the result `later` replaces `earlier`, which has the same name. Plans in other files may have that name too.
 fn replaces(later: &StoredRunResult, earlier: &StoredRunResult) -> bool {
-    let files = later.plan_file.as_ref().zip(earlier.plan_file.as_ref());
     let has_passed = later.verdict == VerdictKind::Ok || earlier.verdict == VerdictKind::Ok;
-    files.is_none_or(|(one, other)| one == other)
-        || has_passed && later.plan_hash == earlier.plan_hash
+    later.plan_file == earlier.plan_file || has_passed && later.plan_hash == earlier.plan_hash
 }

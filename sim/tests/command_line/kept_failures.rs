@@ -6,6 +6,7 @@ use super::{command, json_lines, simulate, stderr, stdout};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{read_to_string, write};
 use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 use std::process::Stdio;
 
 #[test]
@@ -93,12 +94,7 @@ fn pass_of_one_plan_hides_no_failure_of_another_with_its_name() {
             "history" => simulate(report.path(), &["replay", &history]),
             _ => simulate(report.path(), &[command, &plan]),
         };
-        let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
-        assert_eq!(
-            output.status.code(),
-            Some(code),
-            "{command} {folder}: {output:?}"
-        );
+        assert_eq!(report_code(report.path()), code, "{command} {folder}");
     }
 }
 
@@ -112,12 +108,66 @@ fn search_of_one_plan_hides_no_undecided_search_of_another_with_its_name() {
         report.path().join("other.toml"),
     );
     let other = other.to_str().unwrap();
-    for (file, addition, code) in [(other, late_fault, 5), (&plan, "", 5), (other, "", 0)] {
+    for (file, addition, flag, code) in [
+        (other, late_fault, "--jobs=2", 5),
+        (&plan, "", "--jobs=2", 5),
+        (other, "", "--general", 5),
+        (other, "", "--jobs=2", 0),
+    ] {
         write(file, format!("{text}\n{addition}")).unwrap();
-        simulate(report.path(), &["explore", file]);
-        let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
-        assert_eq!(output.status.code(), Some(code), "{file}: {output:?}");
+        simulate(report.path(), &["explore", file, flag]);
+        assert_eq!(report_code(report.path()), code, "{file} {flag}");
     }
+}
+
+fn report_code(directory: &Path) -> i32 {
+    let output = simulate(directory, &["report", directory.to_str().unwrap()]);
+    output.status.code().unwrap()
+}
+
+#[test]
+fn stored_copy_of_a_plan_stands_for_its_source_until_it_is_edited() {
+    let folder = tempfile::tempdir().unwrap();
+    let [report, moved] = ["report", "moved"].map(|name| folder.path().join(name));
+    let run = |file: &str| simulate(&report, &["run", file]);
+    run(&write_put_plan(folder.path(), "mine", "denied", ""));
+    let copy = report.join("mine-1.toml").display().to_string();
+    let failing = read_to_string(&copy).unwrap();
+    run(&copy);
+    write(&copy, failing.replace("denied", "ok")).unwrap();
+    assert!(run(&copy).status.success());
+    assert_eq!(report_code(&report), 1);
+    run(&write_put_plan(folder.path(), "mine", "ok", ""));
+    std::fs::rename(&report, &moved).unwrap();
+    assert_eq!(report_code(&moved), 0);
+}
+
+#[test]
+fn fixed_failure_does_not_return_with_another_plan_of_its_name() {
+    let report = tempfile::tempdir().unwrap();
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    for (folder, expect, fields, seed, code) in [
+        (0, "ok", "limit_ms = 90000", "1", 0),
+        (1, "denied", "", "1", 1),
+        (1, "ok", "", "1", 0),
+        (0, "ok", "limit_ms = 90000", "2", 0),
+    ] {
+        let plan = write_put_plan(folders[folder].path(), "mine", expect, fields);
+        simulate(report.path(), &["run", &plan, "--seed", seed]);
+        assert_eq!(report_code(report.path()), code, "{folder} {expect} {seed}");
+    }
+}
+
+#[test]
+fn report_does_not_credit_a_planted_bug_with_a_wrong_expectation() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = write_put_plan(report.path(), "mine", "denied", "");
+    simulate(
+        report.path(),
+        &["run", &plan, "--bug", "token-activation-lag"],
+    );
+    let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    assert_has(&stdout(&output), &["found 0 of 1 planted bug"]);
 }
 
 #[test]

@@ -385,6 +385,7 @@ fn report_tells_a_generated_plan_from_its_edited_copy() {
     );
     let replay = format!("replay {}:1", file("edited-fuzz-v2-1.toml"));
     assert_has(&page("edited-fuzz-v2-1"), &[&replay]);
+    run_line(report.path(), "replay v2:1");
     let summary = simulate(report.path(), &["report", &file("")]);
     assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
 }

@@ -190,13 +190,7 @@ fn add_histories(
         };
         // Stored histories are a sample of the runs, so their coverage says nothing.
         run.marks.clear();
-        let logged = latest
-            .runs
-            .iter()
-            .find(|it| it.history.is_some() && it.history_name() == run.history_name());
-        if let Some(logged) = logged {
-            (run.cpu_ms, run.rules) = (logged.cpu_ms, logged.rules.clone());
-        }
+        latest.complete(&mut run);
         campaign.runs.extend((!is_known).then_some(run));
     }
     latest.runs.retain(|run| run.history.is_none());

@@ -209,7 +209,7 @@ impl Campaign {
         let mut found: BTreeMap<_, bool> = BTreeMap::new();
         for run in &self.runs {
             *found.entry(&run.bug).or_default() |=
-                matches!(run.verdict, VerdictKind::Violation | VerdictKind::Stuck);
+                run.verdict == VerdictKind::Violation && !run.missed_bug;
         }
         let count = found.values().filter(|is_found| **is_found).count();
         (

@@ -283,7 +283,8 @@ fn store_plain_run(spec: &RunSpec, directory: &mut ReportDirectory) -> Result<()
 /// Shards must have the same bounds, but may run from different paths. A whole search replaces an earlier one of the same
 /// file, with any bounds.
 fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {
-    let name = format!("explore-{}-{}", spec.plan.name, spec.seed);
+    let general = if spec.options.general { "-general" } else { "" };
+    let name = format!("explore-{}-{}{general}", spec.plan.name, spec.seed);
     match (command.shard, &spec.options.plan_file) {
         (Some(_), _) => format!("{name}-d{}-c{}", command.delays, command.crashes),
         (None, Some(file)) => format!(
