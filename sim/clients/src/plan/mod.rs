@@ -407,11 +407,6 @@ impl Plan {
             .fold(0, u64::saturating_add)
     }
 
-    /// Returns the first of the plan's seeds, or 1 if it lists none.
-    pub fn first_seed(&self) -> u64 {
-        self.seeds.first().copied().unwrap_or(1)
-    }
-
     /// Whether the plan has a window that preempts calls, whose points are then among its delay points.
     pub fn lists_preemption(&self) -> bool {
         (self.windows.iter()).any(|it| it.name == DelayWindow::PREEMPTION)

@@ -1,5 +1,6 @@
-//! The format of seeds in a plan file. TOML's integers end at 2^63 - 1, so a larger seed is written as a string.
+//! The seeds of a plan. In its file, a seed above 2^63 - 1 is written as a string, because TOML has no larger integers.
 
+use super::Plan;
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::{self, Formatter};
@@ -53,4 +54,11 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(
 ) -> Result<Vec<u64>, D::Error> {
     let seeds = Vec::<TomlSeed>::deserialize(deserializer)?;
     Ok(seeds.into_iter().map(|seed| seed.0).collect())
+}
+
+impl Plan {
+    /// Returns the first of the plan's seeds, or 1 if it lists none.
+    pub fn first_seed(&self) -> u64 {
+        self.seeds.first().copied().unwrap_or(1)
+    }
 }
