@@ -133,8 +133,8 @@ pub(crate) enum SimulatorCommand {
     /// instead
     ///
     /// For a single history, the exit code is 0 even if the run failed. For a directory, it ignores runs with a planted
-    /// bug. A failure counts until that plan, or an edit of its file, passes with that seed, or until you delete its
-    /// history.
+    /// bug. A failure counts until that plan passes with that seed, or until you delete its history. An edited plan
+    /// counts as the same if it keeps its `name` and the absolute path of its file.
     Report {
         /// History file, or directory of results
         run: PathBuf,

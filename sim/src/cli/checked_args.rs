@@ -151,13 +151,19 @@ impl ValidatedArgs {
             loop_limit: None,
             etcd: self.etcd.clone(),
             plan_file: None,
+            is_stored_copy: false,
         }
     }
 
     /// Like [`Self::options`], for the plan in `file`, which may also be the name of a built-in plan.
     pub(crate) fn options_for(&self, file: &Path, bug: Option<Bug>) -> RunOptions {
+        let original = run_log::original_run(file);
         RunOptions {
-            plan_file: run_log::source_of(file).map(Into::into),
+            is_stored_copy: original.is_some(),
+            plan_file: match original {
+                Some(run) => run.plan_file.map(|it| Path::new(&it).into()),
+                None => Some(file.canonicalize().as_deref().unwrap_or(file).into()),
+            },
             ..self.options(bug)
         }
     }

@@ -71,6 +71,8 @@ struct RunJsonLine<'r> {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     missed_bug: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_stored_copy: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     general: bool,
 }
 
@@ -100,6 +102,7 @@ pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Resu
     line.cpu_ms = Some(run.notes.cpu_time.as_millis());
     line.plan_hash = run.history.header.plan_hash.as_deref();
     line.plan_file = (run.notes.plan_file.as_ref()).map(|it| it.display().to_string());
+    line.is_stored_copy = run.notes.is_stored_copy;
     line.missed_bug = run.bug.is_some() && !run.found_bug();
     json_line(&mut bytes, &line).map(|()| bytes)
 }
@@ -144,6 +147,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         plan_hash: None,
         plan_file: None,
         missed_bug: false,
+        is_stored_copy: false,
         general: run.history.header.general,
     }
 }

@@ -42,6 +42,8 @@ pub(crate) struct StoredRunResult {
     pub(crate) plan_hash: Option<String>,
     #[serde(default)]
     pub(crate) plan_file: Option<String>,
+    #[serde(default)]
+    pub(crate) is_stored_copy: bool,
     /// Whether the run had a planted bug and did not show it, even if it failed.
     #[serde(default)]
     pub(crate) missed_bug: bool,
@@ -89,6 +91,7 @@ impl StoredRunResult {
             cpu_ms: 0,
             plan_hash: header.plan_hash.clone(),
             plan_file: None,
+            is_stored_copy: false,
             missed_bug: false,
             general: header.general,
             marks: marks::count(history),

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The extension keeps the file out of `*.jsonl`, by which scripts select histories.
 const FILE: &str = "runs.ndjson";
@@ -69,19 +69,12 @@ fn results(directory: &Path) -> io::Result<Vec<StoredRunResult>> {
     Ok(runs)
 }
 
-/// Returns the file under which the runs of the plan in `file` are logged. An unedited copy beside a history stands for
-/// its source, which is `None` for a generated plan.
-pub(crate) fn source_of(file: &Path) -> Option<PathBuf> {
-    let history = file.with_extension("jsonl");
-    let logged = || {
-        let hash = Some(plan_hash(&plan::read(file).ok()?));
-        let mut runs = results(file.parent()?).ok()?.into_iter();
-        runs.find(|it| it.history_name() == history.file_name() && it.plan_hash == hash)
-    };
-    match history.is_file().then(logged).flatten() {
-        Some(run) => run.plan_file.map(PathBuf::from),
-        None => Some(file.canonicalize().unwrap_or_else(|_| file.to_owned())),
-    }
+/// If `file` is the unedited copy of a plan beside a history, returns the run that stored it.
+pub(crate) fn original_run(file: &Path) -> Option<StoredRunResult> {
+    let history = Some(file.with_extension("jsonl")).filter(|it| it.is_file())?;
+    let hash = Some(plan_hash(&plan::read(file).ok()?));
+    let mut runs = results(file.parent()?).ok()?.into_iter();
+    runs.find(|it| it.history_name() == history.file_name() && it.plan_hash == hash)
 }
 
 pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
@@ -94,7 +87,9 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
         let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
         let scenario = original_name(&run.scenario).to_owned();
         let source = (scenario.clone(), server.clone(), run.plan_file.clone());
-        current_plans.insert(source, run.plan_hash.clone());
+        if !run.is_stored_copy || !current_plans.contains_key(&source) {
+            current_plans.insert(source, run.plan_hash.clone());
+        }
         let name = (
             scenario,
             run.bug.clone(),
@@ -103,8 +98,13 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             server,
         );
         let same_name: &mut Vec<StoredRunResult> = latest.entry((name, run.general)).or_default();
-        same_name.retain(|earlier| !replaces(&run, earlier));
-        same_name.push(run);
+        // The replay of a stored plan says nothing about another version of its file.
+        let is_other_version =
+            |it: &StoredRunResult| it.plan_file == run.plan_file && it.plan_hash != run.plan_hash;
+        if !(run.is_stored_copy && same_name.iter().any(is_other_version)) {
+            same_name.retain(|earlier| !replaces(&run, earlier));
+            same_name.push(run);
+        }
     }
     // A pass says nothing about the edited plan. A failure counts until its seed has passed.
     let mut runs = Vec::new();

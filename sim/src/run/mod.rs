@@ -116,7 +116,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     }
     let (verdict, staleness) = judge::judge(&history, options, &mut notes);
     notes.settings = header::settings(plan, &verdict);
-    notes.plan_file.clone_from(&options.plan_file);
+    (notes.plan_file, notes.is_stored_copy) = (options.plan_file.clone(), options.is_stored_copy);
     notes.cpu_time = cpu_time::since_last_call();
     let mut run = FinishedRun {
         scenario: plan.name.clone(),

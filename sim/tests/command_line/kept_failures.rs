@@ -143,6 +143,22 @@ fn stored_copy_of_a_plan_stands_for_its_source_until_it_is_edited() {
 }
 
 #[test]
+fn replay_of_an_earlier_version_of_a_plan_leaves_its_result() {
+    for (earlier, later, code) in [("ok", "denied", 1), ("denied", "ok", 0)] {
+        let folder = tempfile::tempdir().unwrap();
+        let [old, report] = ["old", "report"].map(|name| folder.path().join(name));
+        for (directory, expect) in [(&old, earlier), (&report, later)] {
+            let plan = write_put_plan(folder.path(), "mine", expect, "");
+            simulate(directory, &["run", &plan]);
+        }
+        let history = old.join("mine-1.jsonl");
+        let replay = simulate(&report, &["replay", history.to_str().unwrap()]);
+        assert_eq!(replay.status.code(), Some(1 - code));
+        assert_eq!(report_code(&report), code, "{earlier}");
+    }
+}
+
+#[test]
 fn fixed_failure_does_not_return_with_another_plan_of_its_name() {
     let report = tempfile::tempdir().unwrap();
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());

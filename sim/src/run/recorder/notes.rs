@@ -28,6 +28,8 @@ pub struct RunDiagnostics {
     pub variation: RunVariation,
     /// Copy of `RunOptions::plan_file`.
     pub plan_file: Option<Arc<Path>>,
+    /// Copy of `RunOptions::is_stored_copy`.
+    pub is_stored_copy: bool,
     /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
     /// section selects.
     pub delay_points: u64,
