@@ -57,8 +57,8 @@ impl PeerMetrics {
     }
 }
 
-/// Registry of the metrics of each peer that this member sends raft messages to, keyed by member id. Code that updates
-/// a peer's metrics looks them up once and then keeps the returned `Arc`.
+/// Registry of the metrics of each peer that this member sends raft messages to, keyed by member id. Only the link to a
+/// peer may keep its `Arc`, because a replay of the log can remove the peer and register it again.
 #[derive(Debug, Default)]
 pub(crate) struct PeerMetricsRegistry(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
 

@@ -402,7 +402,7 @@ impl PeerServiceInner {
         mut history: ClusterHistory,
         lane: MainOrHeartbeatConnection,
     ) -> Result<(), Status> {
-        let (mut sender, mut stream, mut is_established) = (None, None, false);
+        let (mut stream, mut is_established) = (None, false);
         while let Some(frame) = frames.message().await? {
             history = frame.history.map_or(history, history_from_pb);
             self.histories.check_frame(frame.sender, history)?;
@@ -413,9 +413,7 @@ impl PeerServiceInner {
             }
             self.check_sender(frame.sender)?;
             self.report_unknown_url(frame.sender, &frame.sender_url);
-            // All frames of a stream come from the same member.
-            sender = sender.or_else(|| self.metrics.peers.get(frame.sender));
-            if let Some(sender) = &sender {
+            if let Some(sender) = self.metrics.peers.get(frame.sender) {
                 let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
                 sender.received.add(bytes as u64);
             }
