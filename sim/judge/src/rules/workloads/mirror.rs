@@ -261,18 +261,27 @@ impl Checker<'_> {
             return false;
         }
         let lease = earlier.map_or(0, |earlier| lease_of(&earlier.state));
-        let is_cause = |call: &ClientCall| {
-            call.acknowledged
-                .is_some_and(|(_, revision)| revision == event.revision)
-                && (writes(call, &event.key, &None) || call.request == ClientRequest::Revoke(lease))
-        };
         // A renewal with an unknown outcome can reach the source later. It is then the newer state.
         let is_late = |call: &ClientCall| {
             call.request == ClientRequest::Renew(lease) && call.acknowledged.is_none()
         };
         event.state.is_some()
             || lease == 0
-            || (self.calls(true).any(is_cause) && !self.calls(false).any(is_late))
+            || (self.deleting_call(earlier, event).is_some() && !self.calls(false).any(is_late))
+    }
+
+    /// Returns the acknowledged call that caused `deletion` in the destination. `earlier` is the key's previous event.
+    fn deleting_call(
+        &self,
+        earlier: Option<&KeyEvent>,
+        deletion: &KeyEvent,
+    ) -> Option<&ClientCall> {
+        let revoke = ClientRequest::Revoke(earlier.map_or(0, |earlier| lease_of(&earlier.state)));
+        self.calls(true).find(|call| {
+            call.acknowledged
+                .is_some_and(|(_, revision)| revision == deletion.revision)
+                && (writes(call, &deletion.key, &None) || call.request == revoke)
+        })
     }
 
     /// Whether the mirror's `write` creates a key whose `deletion` by a client it had no means to see. That needs a
@@ -291,8 +300,10 @@ impl Checker<'_> {
         let written = self.calls(true).find(|call| {
             matches!(&call.request, ClientRequest::Write(changes) if changes.iter().any(|(key, _)| *key == write.key))
         });
+        let deleting = self.deleting_call(earlier, deletion);
+        let moved = written.into_iter().chain(deleting).map(|it| it.sent).min();
         let zeros = self.evidence.zeros.iter();
-        let zeros = zeros.filter(|zero| written.is_none_or(|call| zero.reported <= call.sent));
+        let zeros = zeros.filter(|zero| moved.is_none_or(|moved| zero.reported <= moved));
         let awaited = zeros.map(|zero| self.acknowledged_at(zero.measured)).max();
         let deletions = in_source().filter(|event| event.state.is_none());
         let absent = deletions
@@ -321,13 +332,7 @@ impl Checker<'_> {
         });
         // A put with an unknown outcome can reach the source after the deletion. `docs/moving.md`: "a deleted key that a
         // client later recreates".
-        let is_deletion = |call: &&ClientCall| {
-            call.acknowledged
-                .is_some_and(|(_, at)| at == deletion.revision)
-                && writes(call, &write.key, &None)
-        };
-        let deleting = self.calls(true).find(is_deletion).or(written);
-        let is_late = deleting
+        let is_late = (deleting.or(written))
             .is_some_and(|call| self.acknowledged_at(call.sent) < copied.revision)
             && self
                 .calls(false)
