@@ -54,26 +54,26 @@ pub(crate) fn append(
 }
 
 /// Returns all results in the log, from the oldest to the latest.
-fn results(directory: &Path) -> io::Result<Vec<StoredRunResult>> {
-    let (file, mut runs) = (directory.join(FILE), Vec::new());
-    if file.is_file() {
-        for line in BufReader::new(File::open(&file).map_err(with_path(&file))?).split(b'\n') {
-            // A killed command can leave half a line. If that run failed, its history still counts.
-            if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
-                // Coverage is required only of generated plans.
-                run.marks.clear();
-                runs.push(run);
-            }
-        }
-    }
-    Ok(runs)
+fn results(directory: &Path) -> io::Result<impl Iterator<Item = io::Result<StoredRunResult>>> {
+    let file = directory.join(FILE);
+    let log = file.is_file().then(|| File::open(&file)).transpose();
+    let log = log.map_err(with_path(&file))?.map(BufReader::new);
+    let parse = |line: Vec<u8>| {
+        // A killed command can leave half a line. If that run failed, its history still counts.
+        let mut run: StoredRunResult = serde_json::from_slice(&line).ok()?;
+        // Coverage is required only of generated plans.
+        run.marks.clear();
+        Some(run)
+    };
+    let lines = log.into_iter().flat_map(|log| log.split(b'\n'));
+    Ok(lines.filter_map(move |line| line.map(parse).transpose()))
 }
 
 /// If `file` is the unedited copy of a plan beside a history, returns the run that stored it.
 pub(crate) fn original_run(file: &Path) -> Option<StoredRunResult> {
     let history = Some(file.with_extension("jsonl")).filter(|it| it.is_file())?;
     let hash = Some(plan_hash(&plan::read(file).ok()?));
-    let mut runs = results(file.parent()?).ok()?.into_iter();
+    let mut runs = results(file.parent()?).ok()?.map_while(Result::ok);
     runs.find(|it| it.history_name() == history.file_name() && it.plan_hash == hash)
 }
 
@@ -82,6 +82,7 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
     let (mut current_plans, mut stored_plans) = (BTreeMap::new(), BTreeMap::new());
     let mut latest = BTreeMap::new();
     for run in results(directory)? {
+        let run = run?;
         let history = run.history_name().map(ToOwned::to_owned);
         stored_plans.extend(history.map(|name| (name, run.plan_hash.clone())));
         let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());

@@ -61,7 +61,7 @@ pub(crate) fn scenarios(
 pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
     match seed_args.given() {
         Some(range) => range.collect(),
-        None if scenario.plan.seeds.is_empty() => vec![1],
+        None if scenario.plan.seeds.is_empty() => vec![scenario.plan.first_seed()],
         None => scenario.plan.seeds.clone(),
     }
 }
