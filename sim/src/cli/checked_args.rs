@@ -159,7 +159,7 @@ impl ValidatedArgs {
     pub(crate) fn options_for(&self, file: &Path, bug: Option<Bug>) -> RunOptions {
         let original = run_log::original_run(file);
         RunOptions {
-            is_stored_copy: original.is_some(),
+            is_stored_copy: original.as_ref().is_some_and(run_log::has_edited_source),
             plan_file: match original {
                 Some(run) => run.plan_file.map(|it| Path::new(&it).into()),
                 None => Some(file.canonicalize().as_deref().unwrap_or(file).into()),

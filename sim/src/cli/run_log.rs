@@ -77,6 +77,12 @@ pub(crate) fn original_run(file: &Path) -> Option<StoredRunResult> {
     runs.find(|it| it.history_name() == history.file_name() && it.plan_hash == hash)
 }
 
+/// Whether the plan of `run` is no longer the one in its file.
+pub(crate) fn has_edited_source(run: &StoredRunResult) -> bool {
+    let current = (run.plan_file.as_ref()).and_then(|file| plan::read(Path::new(file)).ok());
+    current.map(|plan| plan_hash(&plan)) != run.plan_hash
+}
+
 pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
     // The plan hash of the latest run of each plan file, and of each history.
     let (mut current_plans, mut stored_plans) = (BTreeMap::new(), BTreeMap::new());

@@ -43,7 +43,7 @@ pub struct RunOptions {
     pub etcd: Option<Arc<Etcd>>,
     /// The file of the plan, which tells its results from those of other plans with the same name.
     pub plan_file: Option<Arc<Path>>,
-    /// Whether the plan was read from a stored copy, since which `plan_file` may have been edited.
+    /// Whether the plan was read from a stored copy, which differs from the plan that is now in `plan_file`.
     pub is_stored_copy: bool,
 }
 

@@ -159,6 +159,21 @@ fn replay_of_an_earlier_version_of_a_plan_leaves_its_result() {
 }
 
 #[test]
+fn replay_of_the_current_version_of_a_plan_replaces_its_result() {
+    for (earlier, later, code) in [("ok", "denied", 1), ("denied", "ok", 0)] {
+        let folder = tempfile::tempdir().unwrap();
+        let [report, new] = ["report", "new"].map(|name| folder.path().join(name));
+        for (directory, expect) in [(&report, earlier), (&new, later)] {
+            let plan = write_put_plan(folder.path(), "mine", expect, "");
+            simulate(directory, &["run", &plan]);
+        }
+        let history = new.join("mine-1.jsonl");
+        simulate(&report, &["replay", history.to_str().unwrap()]);
+        assert_eq!(report_code(&report), code, "{earlier}");
+    }
+}
+
+#[test]
 fn fixed_failure_does_not_return_with_another_plan_of_its_name() {
     let report = tempfile::tempdir().unwrap();
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
