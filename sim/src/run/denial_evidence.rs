@@ -8,7 +8,8 @@ pub(crate) struct DenialEvidence {
     pub(super) first: Option<String>,
     /// Whether some call has had one answer with the removals, and another without them.
     pub(super) is_proved: bool,
-    /// Positions of the logins that have succeeded. One that was also refused depends on a change of its password.
+    /// Positions of the logins that follow a removal for their client. One that was both accepted and refused depends on it.
+    pub(super) logins_after_removal: BTreeSet<(usize, usize)>,
     pub(super) accepted_logins: BTreeSet<(usize, usize)>,
     pub(super) refused_logins: BTreeSet<(usize, usize)>,
 }
@@ -18,8 +19,11 @@ impl DenialEvidence {
         self.first = self.first.take().or_else(|| other.first.clone());
         self.accepted_logins.extend(&other.accepted_logins);
         self.refused_logins.extend(&other.refused_logins);
+        self.logins_after_removal
+            .extend(&other.logins_after_removal);
+        let mut logins = self.accepted_logins.intersection(&self.refused_logins);
         self.is_proved |=
-            other.is_proved || !self.accepted_logins.is_disjoint(&self.refused_logins);
+            other.is_proved || logins.any(|it| self.logins_after_removal.contains(it));
     }
 
     /// Returns the name of an expected denial, if no call is known to depend on the removals.

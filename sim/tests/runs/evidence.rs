@@ -284,6 +284,104 @@ fn expected_denial_must_depend_on_a_removal() {
 }
 
 #[test]
+fn step_must_use_a_session_that_has_a_login() {
+    for (login, last, is_ok) in [
+        ("", "session = 'x'", false),
+        (", session = 's'", "after_ms = 1", false),
+        (", session = 's'", "session = 's'", true),
+        ("", "anonymous = true", true),
+    ] {
+        let alice = (ALICE.replace("'p'", &format!("'p'{login}")))
+            .replace("'first'", &format!("'first'{login}"))
+            .replace("'revoke'", &format!("'revoke', {last}, expect = 'refused'"));
+        let verdict = conclusion(plan_with(ADMIN, &alice), &[]);
+        assert_eq!(verdict.is_ok(), is_ok, "{alice}: {verdict}");
+        assert!(
+            is_ok || verdict.sentence.contains("sent a token in no run"),
+            "{verdict}"
+        );
+    }
+}
+
+#[test]
+fn earlier_denial_does_not_excuse_an_unexpected_one() {
+    let alice = format!("{ALICE}, {{ do = 'put', key = 'a', expect = 'ok' }}");
+    let verdict = conclusion(plan_with(ADMIN, &alice), &[]);
+    assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict}");
+}
+
+#[test]
+fn only_a_repeated_grant_undoes_a_removal() {
+    let grant = |user, role| format!("{{ do = 'grant-role', user = '{user}', role = '{role}'");
+    let permit = |key| {
+        format!(
+            "{{ do = 'grant-permission', role = 'app', grant = {{ kind = 'write', key = '{key}' }}"
+        )
+    };
+    let alice = ALICE.replace(
+        "{ do = 'put', key = 'a', wait_for",
+        "{ do = 'login', user = 'alice', password = 'p', wait_for = 'revoke' },
+         { do = 'put', key = 'aa', expect = 'denied', wait_for",
+    );
+    let again = grant("alice", "app");
+    for (removal, recreation, same, other) in [
+        (
+            "'revoke-role', user = 'alice', role = 'app'",
+            "",
+            &again,
+            grant("root", "app"),
+        ),
+        (
+            "'revoke-permission', role = 'app', key = 'a'",
+            "",
+            &permit("a"),
+            permit("z"),
+        ),
+        (
+            "'role-delete', role = 'app'",
+            "{ do = 'role-add', role = 'app' },",
+            &again,
+            grant("root", "app"),
+        ),
+        (
+            "'user-delete', user = 'alice'",
+            "{ do = 'user-add', user = 'alice', password = 'p' },",
+            &again,
+            grant("alice", "other"),
+        ),
+    ] {
+        for (later, is_ok) in [(same, true), (&other, false)] {
+            let admin = ADMIN.replace(
+                "'revoke-role', user = 'alice', role = 'app', wait_for = 'first'",
+                &format!("{removal}, wait_for = 'first' }}, {recreation} {later}"),
+            );
+            let verdict = conclusion(plan_with(&admin, &alice), &[]);
+            assert_eq!(verdict.is_ok(), is_ok, "{admin}: {verdict}");
+            assert!(
+                is_ok || verdict.sentence.contains("no expected denial"),
+                "{verdict}"
+            );
+        }
+    }
+}
+
+#[test]
+fn login_of_another_user_proves_no_denial() {
+    let admin =
+        format!("{ADMIN}, {{ do = 'user-add', user = 'eve', password = 'e', after_ms = 300 }}");
+    let alice = ALICE.replace(
+        "key = 'a', wait_for",
+        "key = 'aa', expect = 'denied', wait_for",
+    );
+    let mut plan = plan_with(&admin, &alice);
+    let eve = "name = 'eve'
+        steps = [{ do = 'login', user = 'eve', password = 'e', repeat = 10, after_ms = 100 }]";
+    plan.clients.push(toml::from_str(eve).unwrap());
+    let verdict = conclusion(plan, &[]);
+    assert!(verdict.sentence.contains("no expected denial"), "{verdict}");
+}
+
+#[test]
 fn run_without_the_removals_keeps_their_pauses() {
     let admin = ADMIN.replace(
         "label = 'revoke' }",

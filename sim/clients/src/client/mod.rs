@@ -15,7 +15,7 @@ pub use setup::{SetupFailure, set_up};
 
 use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
 use crate::environment::ClientEnvironment;
-use crate::plan::{DEFAULT_SESSION, MemberSelector, PlanStep, TIMEOUT_MS, batches};
+use crate::plan::{MemberSelector, PlanStep, TIMEOUT_MS, batches};
 use crate::rng::{Rng, RngPurpose};
 use crate::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome};
@@ -184,7 +184,7 @@ impl ClientRunner {
     ///
     /// Of several calls in flight, it returns the first with an unexpected outcome, or else the last.
     async fn perform(&mut self, step: &PlanStep, borrowed: Option<ClientToken>) -> CompletedCall {
-        let name = step.when.session.as_deref().unwrap_or(DEFAULT_SESSION);
+        let name = step.session();
         let own_session = borrowed.is_none() && !step.when.anonymous;
         let mut completed = self.attempt(step, borrowed.as_ref()).await;
         let relogin_is_futile = self.sessions.get(name).is_some_and(|s| s.relogin_is_futile);
@@ -247,7 +247,7 @@ impl ClientRunner {
             .environment
             .choose(members, &mut self.turn, &mut self.rng);
         let member = self.next_member.take().unwrap_or(member);
-        let name = when.session.as_deref().unwrap_or(DEFAULT_SESSION);
+        let name = step.session();
         let login = matches!(step.op, Op::Login { .. });
         let token = if login || when.anonymous {
             None

@@ -55,7 +55,7 @@ pub use race::{Dependency, LabelledStep, Race};
 pub use random_range::RandomRange;
 pub use read::{PlanReadError, read};
 pub use staleness::MaxStaleness;
-pub(crate) use step::{DEFAULT_SESSION, batches};
+pub(crate) use step::batches;
 pub use step::{
     ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS, TokenForgery,
 };

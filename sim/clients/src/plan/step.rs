@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub const TIMEOUT_MS: u64 = 2_000;
 
 /// Default for the `session` field of a step. That field is the name under which a client stores an auth token.
-pub(crate) const DEFAULT_SESSION: &str = "default";
+const DEFAULT_SESSION: &str = "default";
 
 /// One step of a client or of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -268,6 +268,11 @@ impl PlanStep {
             op,
             when: StepOptions::default(),
         }
+    }
+
+    /// Returns the name of the client's token that the step sends, or stores.
+    pub fn session(&self) -> &str {
+        self.when.session.as_deref().unwrap_or(DEFAULT_SESSION)
     }
 
     /// Returns the number of times that the step runs.

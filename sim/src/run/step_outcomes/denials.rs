@@ -6,33 +6,15 @@ use super::removals::{FirstRemovals, is_removal};
 use crate::run::denial_evidence::DenialEvidence;
 use gatehouse_clients::plan::ExpectedOutcome::{self, Denied, Refused};
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::Refusal;
 use gatehouse_judge::operations::needed_access;
-use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence {
     // Around a revocation that is undone, an expected denial may well concern an access that never existed.
-    let (mut role_grants, mut user_grants) = (BTreeMap::new(), BTreeMap::new());
-    for it in steps.iter().filter(|it| it.has_succeeded()) {
-        if let Op::GrantRole { role, .. } | Op::GrantPermission { role, .. } = &it.step.op {
-            role_grants.insert(role, it.call);
-        }
-        if let Op::GrantRole { user, .. } = &it.step.op {
-            user_grants.insert(user, it.call);
-        }
-    }
-    let is_undone = |it: &StepOutcome<'_>| {
-        let last_grant = match &it.step.op {
-            Op::RevokeRole { role, .. }
-            | Op::RevokePermission { role, .. }
-            | Op::RoleDelete { role } => role_grants.get(role),
-            Op::UserDelete { user } => user_grants.get(user),
-            _ => None,
-        };
-        last_grant.is_some_and(|call| *call > it.call)
-    };
-    let removals = FirstRemovals::new(plan, steps, |it| is_removal(it.step) && !is_undone(it));
+    let undone = undone_removals(plan, steps);
+    let is_counted = |it: &StepOutcome<'_>| is_removal(it.step) && !undone.contains(&it.call);
+    let removals = FirstRemovals::new(plan, steps, is_counted);
     let (mut evidence, mut allowed) = (DenialEvidence::default(), BTreeSet::new());
     for it in steps {
         let access = (it.client, it.token, needed_access(&it.step.op));
@@ -40,11 +22,14 @@ pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence
             evidence.is_proved |= allowed.contains(&access);
             // No misspelt key makes a token invalid or missing.
             let is_expected = matches!(it.step.when.expect, Some(Denied | Refused));
-            if is_expected && !lacks_credentials(it) && evidence.first.is_none() {
+            if is_expected && !it.lacks_credentials() && evidence.first.is_none() {
                 evidence.first = Some(it.name(plan));
             }
         } else if it.is_allowed() == Some(true) && !access.2.is_empty() {
             allowed.insert(access);
+        }
+        if matches!(it.step.op, Op::Login { .. }) && removals.precede(it) {
+            evidence.logins_after_removal.insert(it.position);
         }
         match (&it.step.op, it.is_allowed()) {
             (Op::Login { .. }, Some(true)) => _ = evidence.accepted_logins.insert(it.position),
@@ -55,9 +40,37 @@ pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence
     evidence
 }
 
-fn lacks_credentials(it: &StepOutcome<'_>) -> bool {
-    matches!(it.outcome, Some(Outcome::Refused { message, .. })
-        if Refusal::from_message(message) == Some(Refusal::UserEmpty))
+/// Returns the numbers of the calls whose removal a later step has undone, by granting the same thing again.
+fn undone_removals(plan: &Plan, steps: &[StepOutcome<'_>]) -> BTreeSet<u64> {
+    let succeeded = || steps.iter().filter(|it| it.has_succeeded());
+    let setup = plan.setup.iter().map(|step| (&step.op, 0));
+    let mut ops = Vec::from_iter(setup.chain(succeeded().map(|it| (&it.step.op, it.call))));
+    ops.sort_by_key(|(_, call)| *call);
+    // The latest grant of each role to each user, and of each key to each role.
+    let (mut roles, mut keys) = (BTreeMap::new(), BTreeMap::new());
+    // The latest of those that repeat an earlier grant, by user and by role.
+    let (mut by_user, mut by_role) = (BTreeMap::new(), BTreeMap::new());
+    for (op, call) in ops {
+        match op {
+            Op::GrantPermission { role, grant } => _ = keys.insert((role, &grant.key), call),
+            Op::GrantRole { user, role } if roles.insert((user, role), call).is_some() => {
+                by_user.insert(user, call);
+                by_role.insert(role, call);
+            }
+            _ => {}
+        }
+    }
+    let undone = succeeded().filter(|it| {
+        let last_grant = match &it.step.op {
+            Op::RevokeRole { user, role } => roles.get(&(user, role)),
+            Op::RevokePermission { role, key, .. } => keys.get(&(role, key)),
+            Op::RoleDelete { role } => by_role.get(role),
+            Op::UserDelete { user } => by_user.get(user),
+            _ => None,
+        };
+        last_grant.is_some_and(|call| *call > it.call)
+    });
+    undone.map(|it| it.call).collect()
 }
 
 /// Whether a forbidden call was not denied, as happens in a run without the removals.

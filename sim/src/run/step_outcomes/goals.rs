@@ -4,7 +4,7 @@
 use super::outcome::StepOutcome;
 use super::removals::FirstRemovals;
 use crate::run::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, RunExpectations};
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunExpectations};
 use gatehouse_judge::Refusal;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::record::{Op, Outcome};
@@ -94,8 +94,32 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
         };
         notes.missed_goals.insert(goal, sentence);
     }
+    note_unknown_sessions(plan, steps, notes);
     if !has_counts {
         note_disabled_auth(plan, steps, notes);
+    }
+}
+
+/// Notes a missed goal for each step that was refused because it uses a session in which no step stores a token.
+fn note_unknown_sessions(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagnostics) {
+    let stored = Vec::from_iter(plan.clients.iter().map(|client| {
+        let steps = client.steps.iter();
+        let storing =
+            steps.filter(|it| matches!(it.op, Op::Login { .. }) || it.when.issue.is_some());
+        BTreeSet::from_iter(storing.map(PlanStep::session))
+    }));
+    for it in steps.iter().filter(|it| it.lacks_credentials()) {
+        let (when, stored) = (&it.step.when, &stored[it.position.0]);
+        let is_meant = when.anonymous
+            || when.use_token_of.is_some()
+            || when.session.is_none() && stored.is_empty();
+        if !is_meant && !stored.contains(it.step.session()) {
+            let goal = format!("{} sent a token", it.name(plan));
+            let sentence = format!(
+                "{goal} in no run: give it the `session` of a login of its client, or set `anonymous = true`"
+            );
+            notes.missed_goals.insert(goal, sentence);
+        }
     }
 }
 

@@ -86,6 +86,11 @@ impl StepOutcome<'_> {
         }
     }
 
+    pub(super) fn lacks_credentials(&self) -> bool {
+        matches!(self.outcome, Some(Outcome::Refused { message, .. })
+            if Refusal::from_message(message) == Some(Refusal::UserEmpty))
+    }
+
     /// Whether the call got no answer, and another repetition of its step cannot make up for it.
     pub(super) fn is_lost_repetition(&self) -> bool {
         let op = &self.step.op;
@@ -129,11 +134,13 @@ impl StepOutcome<'_> {
         // Access to a key does not depend on other calls to keys, except through the keys of a lease.
         let is_plain =
             |op: &Op| matches!(op, Op::Get { .. } | Op::Watch(_) | Op::Put { lease: 0, .. });
-        if matches!(
+        let is_about_access = matches!(
             self.step.when.expect,
             Some(Denied | InvalidToken | Cancelled)
-        ) && is_plain(op)
-        {
+        ) || [self, failed]
+            .iter()
+            .all(|it| it.is_allowed() == Some(false));
+        if is_about_access && is_plain(op) {
             return false;
         }
         let is_refused = failed
