@@ -80,6 +80,19 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
             );
         }
     }
+    note_missed(plan, goals, notes);
+    note_unknown_sessions(plan, steps, notes);
+    if !has_counts {
+        note_disabled_auth(plan, steps, notes);
+    }
+}
+
+/// Notes each of `goals` that has a step which missed it.
+fn note_missed(
+    plan: &Plan,
+    goals: BTreeMap<String, Option<&StepOutcome<'_>>>,
+    notes: &mut RunDiagnostics,
+) {
     // One mistake often makes a step miss several goals.
     let mut named = BTreeSet::new();
     for (goal, first) in goals {
@@ -93,10 +106,6 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
             false => format!("{goal} in no run"),
         };
         notes.missed_goals.insert(goal, sentence);
-    }
-    note_unknown_sessions(plan, steps, notes);
-    if !has_counts {
-        note_disabled_auth(plan, steps, notes);
     }
 }
 
