@@ -79,7 +79,13 @@ pub(crate) fn original_run(file: &Path) -> Option<StoredRunResult> {
 
 /// Whether the plan of `run` is no longer the one in its file.
 pub(crate) fn has_edited_source(run: &StoredRunResult) -> bool {
-    let current = (run.plan_file.as_ref()).and_then(|file| plan::read(Path::new(file)).ok());
+    // Reading a pipe, such as standard input, could block.
+    let file = run
+        .plan_file
+        .as_ref()
+        .map(Path::new)
+        .filter(|it| it.is_file());
+    let current = file.and_then(|file| plan::read(file).ok());
     current.map(|plan| plan_hash(&plan)) != run.plan_hash
 }
 

@@ -5,7 +5,7 @@ use super::reports::{assert_has, run_line, with_members};
 use super::{command, json_lines, simulate, stderr, stdout};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{read_to_string, write};
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::Stdio;
 
@@ -171,6 +171,28 @@ fn replay_of_the_current_version_of_a_plan_replaces_its_result() {
         simulate(&report, &["replay", history.to_str().unwrap()]);
         assert_eq!(report_code(&report), code, "{earlier}");
     }
+}
+
+#[test]
+fn replay_does_not_wait_for_the_pipe_that_had_the_plan() {
+    let report = tempfile::tempdir().unwrap();
+    let start = |arguments: &[&str]| {
+        let mut command = command(report.path(), arguments);
+        let command = command.stdin(Stdio::piped()).stdout(Stdio::null());
+        command.spawn().unwrap()
+    };
+    let plan = read_to_string(write_put_plan(report.path(), "mine", "ok", "")).unwrap();
+    let mut run = start(&["run", "/dev/stdin"]);
+    run.stdin
+        .as_ref()
+        .unwrap()
+        .write_all(plan.as_bytes())
+        .unwrap();
+    assert!(run.wait().unwrap().success());
+    let history = report.path().join("mine-1.jsonl");
+    let mut replay = start(&["replay", history.to_str().unwrap()]);
+    let _open = replay.stdin.take();
+    assert!(replay.wait().unwrap().success());
 }
 
 #[test]
