@@ -229,6 +229,11 @@ fn expected_denial_must_depend_on_a_removal() {
         "'role-delete', role = 'app', wait_for = 'first' }, { do = 'role-add', role = 'app' },
          { do = 'grant-role', user = 'alice', role = 'app'",
     );
+    let wider_range = ADMIN.replace(
+        "'revoke-role', user = 'alice', role = 'app', wait_for = 'first'",
+        "'revoke-permission', role = 'app', key = 'a', wait_for = 'first' },
+         { do = 'grant-permission', role = 'app', grant = { kind = 'write', key = 'A', range_end = 'aa' }",
+    );
     let (other_key, login) = (
         "do = 'put', key = 'aa', expect = 'denied'",
         "do = 'login', user = 'alice', password = 'q'",
@@ -273,6 +278,8 @@ fn expected_denial_must_depend_on_a_removal() {
         (&new_password, &[login, other_key], true),
         (ADMIN, &[other_key, login], false),
         (&recreated_role, &[other_key], true),
+        (&wider_range, &[other_key], false),
+        (&wider_range, &["do = 'put', key = 'a'", other_key], true),
     ] {
         let step = |call| format!(", {{ {call}, wait_for = 'revoke' }}");
         let alice = first.to_owned() + &String::from_iter(calls.iter().map(step));
@@ -304,10 +311,17 @@ fn step_must_use_a_session_that_has_a_login() {
 }
 
 #[test]
-fn earlier_denial_does_not_excuse_an_unexpected_one() {
-    let alice = format!("{ALICE}, {{ do = 'put', key = 'a', expect = 'ok' }}");
-    let verdict = conclusion(plan_with(ADMIN, &alice), &[]);
-    assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict}");
+fn earlier_denial_excuses_an_unexpected_one_only_through_a_lease() {
+    let lease = "{ do = 'lease-grant', lease = 7, ttl = 100 }, { do = 'put', key = 'a', lease = 7, wait_for = 'first' }";
+    let admin = ADMIN.replace("{ do = 'role-add', role = 'other' }", lease);
+    for (call, kind) in [
+        ("'put', key = 'a'", VerdictKind::Violation),
+        ("'lease-revoke', lease = 7", VerdictKind::Undecided),
+    ] {
+        let alice = format!("{ALICE}, {{ do = {call}, expect = 'ok' }}");
+        let verdict = conclusion(plan_with(&admin, &alice), &[]);
+        assert_eq!(verdict.kind, kind, "{verdict}");
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence
     let undone = undone_removals(plan, steps);
     let is_counted = |it: &StepOutcome<'_>| is_removal(it.step) && !undone.contains(&it.call);
     let removals = FirstRemovals::new(plan, steps, is_counted);
+    let restored = clients_with_restored_access(steps, &removals);
     let (mut evidence, mut allowed) = (DenialEvidence::default(), BTreeSet::new());
     for it in steps {
         let access = (it.client, it.token, needed_access(&it.step.op));
@@ -22,7 +23,8 @@ pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence
             evidence.is_proved |= allowed.contains(&access);
             // No misspelt key makes a token invalid or missing.
             let is_expected = matches!(it.step.when.expect, Some(Denied | Refused));
-            if is_expected && !it.lacks_credentials() && evidence.first.is_none() {
+            let needs_proof = !it.lacks_credentials() && !restored.contains(&it.position.0);
+            if is_expected && needs_proof && evidence.first.is_none() {
                 evidence.first = Some(it.name(plan));
             }
         } else if it.is_allowed() == Some(true) && !access.2.is_empty() {
@@ -71,6 +73,31 @@ fn undone_removals(plan: &Plan, steps: &[StepOutcome<'_>]) -> BTreeSet<u64> {
         last_grant.is_some_and(|call| *call > it.call)
     });
     undone.map(|it| it.call).collect()
+}
+
+/// Returns the clients that had an access before their removal, and had it again after some later grant.
+fn clients_with_restored_access(
+    steps: &[StepOutcome<'_>],
+    removals: &FirstRemovals,
+) -> BTreeSet<usize> {
+    let (mut grants, mut earlier, mut restored) =
+        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for it in steps.iter().filter(|it| it.is_allowed() == Some(true)) {
+        let access = (it.position.0, needed_access(&it.step.op));
+        if matches!(
+            it.step.op,
+            Op::GrantRole { .. } | Op::GrantPermission { .. }
+        ) {
+            grants.insert(it.call);
+        } else if let Some(removal) = removals.before_request(it) {
+            if earlier.contains(&access) && grants.range(removal..it.call).next().is_some() {
+                restored.insert(it.position.0);
+            }
+        } else if !access.1.is_empty() {
+            earlier.insert(access);
+        }
+    }
+    restored
 }
 
 /// Whether a forbidden call was not denied, as happens in a run without the removals.

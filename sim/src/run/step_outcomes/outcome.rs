@@ -134,13 +134,14 @@ impl StepOutcome<'_> {
         // Access to a key does not depend on other calls to keys, except through the keys of a lease.
         let is_plain =
             |op: &Op| matches!(op, Op::Get { .. } | Op::Watch(_) | Op::Put { lease: 0, .. });
-        let is_about_access = matches!(
+        let expects_denial = matches!(
             self.step.when.expect,
             Some(Denied | InvalidToken | Cancelled)
-        ) || [self, failed]
+        );
+        let are_denied = [self, failed]
             .iter()
             .all(|it| it.is_allowed() == Some(false));
-        if is_about_access && is_plain(op) {
+        if is_plain(op) && (expects_denial || are_denied && is_plain(&self.step.op)) {
             return false;
         }
         let is_refused = failed

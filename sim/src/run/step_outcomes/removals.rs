@@ -63,7 +63,12 @@ impl FirstRemovals {
 
     /// Whether it was sent before that step began.
     pub(super) fn precede_request(&self, step: &StepOutcome<'_>) -> bool {
-        self.0[step.position.0].is_some_and(|call| call < step.call)
+        self.before_request(step).is_some()
+    }
+
+    /// Returns the number of its call in that case.
+    pub(super) fn before_request(&self, step: &StepOutcome<'_>) -> Option<u64> {
+        self.0[step.position.0].filter(|call| *call < step.call)
     }
 }
 
