@@ -316,12 +316,28 @@ fn earlier_denial_excuses_an_unexpected_one_only_through_a_lease() {
     let admin = ADMIN.replace("{ do = 'role-add', role = 'other' }", lease);
     for (call, kind) in [
         ("'put', key = 'a'", VerdictKind::Violation),
+        ("'delete', key = 'a'", VerdictKind::Violation),
         ("'lease-revoke', lease = 7", VerdictKind::Undecided),
     ] {
         let alice = format!("{ALICE}, {{ do = {call}, expect = 'ok' }}");
         let verdict = conclusion(plan_with(&admin, &alice), &[]);
         assert_eq!(verdict.kind, kind, "{verdict}");
     }
+}
+
+#[test]
+fn kept_access_does_not_count_as_restored() {
+    let admin = ADMIN.replace(
+        "'revoke-role', user = 'alice', role = 'app', wait_for = 'first'",
+        "'grant-permission', role = 'app', grant = { kind = 'write', key = 'b' }, label = 'both' },
+         { do = 'revoke-permission', role = 'app', key = 'a', wait_for = 'first' },
+         { do = 'grant-permission', role = 'other', grant = { kind = 'read', key = 'z' }",
+    );
+    let alice = "{ do = 'login', user = 'alice', password = 'p' }, { do = 'put', key = 'b', wait_for = 'both' },
+        { do = 'put', key = 'a', label = 'first' }, { do = 'put', key = 'b', wait_for = 'revoke' },
+        { do = 'put', key = 'aa', expect = 'denied' }";
+    let verdict = conclusion(plan_with(&admin, alice), &[]);
+    assert!(verdict.sentence.contains("no expected denial"), "{verdict}");
 }
 
 #[test]

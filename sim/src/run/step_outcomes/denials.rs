@@ -75,29 +75,30 @@ fn undone_removals(plan: &Plan, steps: &[StepOutcome<'_>]) -> BTreeSet<u64> {
     undone.map(|it| it.call).collect()
 }
 
-/// Returns the clients that had an access before their removal, and had it again after some later grant.
+/// Returns the clients that used some accesses before their removal, and all of them again after a later grant.
 fn clients_with_restored_access(
     steps: &[StepOutcome<'_>],
     removals: &FirstRemovals,
 ) -> BTreeSet<usize> {
-    let (mut grants, mut earlier, mut restored) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut grants = BTreeSet::new();
+    let mut unrestored: BTreeMap<usize, BTreeSet<_>> = BTreeMap::new();
     for it in steps.iter().filter(|it| it.is_allowed() == Some(true)) {
-        let access = (it.position.0, needed_access(&it.step.op));
-        if matches!(
-            it.step.op,
-            Op::GrantRole { .. } | Op::GrantPermission { .. }
-        ) {
+        let (client, op) = (it.position.0, &it.step.op);
+        let access = needed_access(op);
+        if matches!(op, Op::GrantRole { .. } | Op::GrantPermission { .. }) {
             grants.insert(it.call);
         } else if let Some(removal) = removals.before_request(it) {
-            if earlier.contains(&access) && grants.range(removal..it.call).next().is_some() {
-                restored.insert(it.position.0);
+            if grants.range(removal..it.call).next().is_some()
+                && let Some(accesses) = unrestored.get_mut(&client)
+            {
+                accesses.remove(&access);
             }
-        } else if !access.1.is_empty() {
-            earlier.insert(access);
+        } else if !access.is_empty() {
+            unrestored.entry(client).or_default().insert(access);
         }
     }
-    restored
+    unrestored.retain(|_, accesses| accesses.is_empty());
+    unrestored.into_keys().collect()
 }
 
 /// Whether a forbidden call was not denied, as happens in a run without the removals.
