@@ -2,7 +2,7 @@
 
 use crate::run::recorder::RunDiagnostics;
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, TIMEOUT_MS};
-use gatehouse_judge::operations::{is_auth_change, leaf_ops};
+use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
@@ -141,9 +141,7 @@ impl StepOutcome<'_> {
         let are_denied = [self, failed]
             .iter()
             .all(|it| it.is_allowed() == Some(false));
-        let uses_lease = leaf_ops(&self.step.op)
-            .any(|it| it.is_about_leases() || matches!(it, Op::Put { lease, .. } if *lease != 0));
-        if is_plain(op) && (expects_denial || are_denied && !uses_lease) {
+        if is_plain(op) && (expects_denial || are_denied && !self.step.op.is_about_leases()) {
             return false;
         }
         let is_refused = failed
