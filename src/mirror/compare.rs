@@ -140,7 +140,7 @@ impl MirrorSession<'_, '_> {
         let mut destination = RangePager::new(self.to, current, position_key);
         let mut changed = Vec::new();
         loop {
-            let (order, key) = match (source.peek().await?, destination.peek().await?) {
+            let (order, key) = match try_join(source.peek(), destination.peek()).await? {
                 (None, None) => return self.read_and_compare(changed, pass).await,
                 (Some(one), Some(other)) => (one.key.cmp(&other.key), (&one.key).min(&other.key)),
                 (Some(one), None) => (Ordering::Less, &one.key),

@@ -111,6 +111,13 @@ impl Plan {
         })
     }
 
+    /// Returns the time that the mirror may take to read `bytes` in pages of the size that the plan sets. A page needs one
+    /// round trip to a member, and one between the members.
+    pub fn page_reads_ms(&self, bytes: u64) -> u64 {
+        let size = self.tuning.get("mirror_page_bytes");
+        size.map_or(0, |size| bytes / (*size).max(1) as u64) * 2 * self.trip_ms()
+    }
+
     /// Returns the time that the limits allow for one round trip.
     fn trip_ms(&self) -> u64 {
         self.round_trip_ms().max(2)

@@ -37,6 +37,8 @@ const HOLDERS_PER_CONNECTION: usize = 50;
 
 const IDLE_KEYS_PER_CALL: usize = 16;
 
+const IDLE_VALUE_BYTES: usize = 1000;
+
 const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
 
 pub(in crate::run) struct MirrorWorkload {
@@ -52,9 +54,13 @@ pub(in crate::run) struct MirrorWorkload {
 impl Workload for MirrorWorkload {
     async fn boot(run: WorkloadEnvironment) -> Self {
         let (plan, seed) = (&run.plan, run.seed);
+        let spec = plan.mirror.clone().expect("the plan has a mirror");
+        let idle_keys = spec.idle_keys.unwrap_or(0);
+        let idle_ms =
+            plan.copy_ms(|_| idle_keys) + plan.page_reads_ms(idle_keys * IDLE_VALUE_BYTES as u64);
         let context = Arc::new(MirrorContext {
-            spec: plan.mirror.clone().expect("the plan has a mirror"),
-            idle_copy: Duration::from_millis(plan.copy_ms(|it| it.idle_keys.unwrap_or(0))),
+            spec,
+            idle_copy: Duration::from_millis(idle_ms),
             clusters: [start_cluster(&run, 2).await, start_cluster(&run, 3).await],
             recorder: run.recorder,
             evidence: Mutex::default(),
@@ -106,7 +112,7 @@ impl Workload for MirrorWorkload {
         if context.exit.get().is_none() {
             let calm = progress::calm_period(&context.spec);
             // `docs/moving.md`: the mirror "first compares all keys". That may take as long as after a restart, and
-            // "two to seven round trips" for each transaction of idle keys.
+            // "two to seven round trips" for each transaction of idle keys, and a read for each of their pages.
             let compared = context.first_compared.get().unwrap_or(&Duration::MAX);
             let allowed = calm.start.max(progress::RECOVERY_TIME) + context.idle_copy;
             let compared = (self.start + allowed).min(*compared);
@@ -152,7 +158,7 @@ async fn prepare(context: Arc<MirrorContext>, seed: u64) {
         let idle = |number| {
             (
                 format!("{PREFIX}idle/{number}"),
-                Some((format!("{number:1000}"), 0)),
+                Some((format!("{number:IDLE_VALUE_BYTES$}"), 0)),
             )
         };
         let keys = Vec::from_iter((0..context.spec.idle_keys.unwrap_or(0)).map(idle));
