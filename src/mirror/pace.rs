@@ -20,7 +20,7 @@ pub(super) struct Pace {
     pub(super) load: Load,
     /// Number of uncopied revisions in the last measurement.
     last_lag: i64,
-    /// Time of the last measurement without uncopied revisions, or of the watch's start.
+    /// Time of the last measurement that had no uncopied revisions and was recent enough to be shown, or of the watch's start.
     caught_up: Instant,
     /// Time and lag of the measurement with which the next warning compares.
     late_since: Option<(Instant, i64)>,
@@ -65,14 +65,15 @@ impl Pace {
     /// Records a measurement that began at `began`, and found `lag` uncopied revisions. `round` is the time since its
     /// poll began, which is about the time until the next decision.
     pub(super) fn measured(&mut self, lag: i64, began: Instant, round: Duration) {
-        if lag == 0 {
+        let is_caught_up = lag == 0 && began.elapsed() < MEASUREMENT_AGE_MAX;
+        if is_caught_up {
             self.caught_up = Instant::now();
         }
-        let is_late = lag > 0 && self.caught_up.elapsed() + round >= LAG_TIME_MAX;
+        let is_late = !is_caught_up && self.caught_up.elapsed() + round >= LAG_TIME_MAX;
         let is_too_slow = (1..=lag).contains(&self.last_lag) || is_late;
         self.skips_values = std::mem::take(&mut self.load).needs_skipping() || is_too_slow;
         self.last_lag = lag;
-        if lag == 0 && began.elapsed() < MEASUREMENT_AGE_MAX {
+        if is_caught_up {
             self.late_since = None;
         } else {
             self.late_since.get_or_insert((Instant::now(), lag));
