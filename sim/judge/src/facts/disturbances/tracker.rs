@@ -53,6 +53,8 @@ pub(super) struct ClusterStabilityTracker<'h> {
     waits_for_starts: bool,
     /// The time at which each member last applied an entry.
     applied_us: BTreeMap<u64, u64>,
+    /// The time at which each member's disk first rotted.
+    rotted_us: BTreeMap<u64, u64>,
     /// The longest latency that a fault has set, in milliseconds.
     latency_ms: u64,
     found: Disturbances,
@@ -272,9 +274,9 @@ impl<'h> ClusterStabilityTracker<'h> {
             | E::EtcdExited { member, .. } => self.stop(member),
             E::StoppedForDisk { member, .. } => self.stop_for_disk(member),
             E::Restart { member } | E::RestartWithoutData { member } => self.restart(member),
-            E::Left { member } | E::DidNotStart { member, .. } | E::StoreRotted { member, .. } => {
-                self.leave(member)
-            }
+            E::Left { member } | E::DidNotStart { member, .. } => self.leave(member),
+            E::DiskRot { member, .. } => _ = self.rotted_us.entry(member).or_insert(self.now_us),
+            E::StoreRotted { member, .. } => self.stop_for_rot(member),
             E::DiskWiped { member } => {
                 self.wiped.insert(member);
                 self.leave(member);
@@ -324,7 +326,7 @@ impl<'h> ClusterStabilityTracker<'h> {
             E::ClockDrift { .. } | E::ClockOffset { .. } => {}
             // If these have a lasting effect, another event reports it.
             E::PowerFailedInCommit { .. } | E::PowerFailedBetweenCommits { .. } => {}
-            E::Install { .. } | E::DiskRot { .. } | E::TailRemoved { .. } => {}
+            E::Install { .. } | E::TailRemoved { .. } => {}
             E::PowerCutScheduled { .. }
             | E::MirrorReport { .. }
             | E::MirrorCompaction { .. }
@@ -381,6 +383,17 @@ impl<'h> ClusterStabilityTracker<'h> {
                 self.leave(member);
             }
         }
+    }
+
+    /// The history has only the end of this shutdown, which began after the member's last entry and ended its streams.
+    fn stop_for_rot(&mut self, member: u64) {
+        let since_us = self
+            .rotted_us
+            .get(&member)
+            .max(self.applied_us.get(&member));
+        let period = (*since_us.unwrap_or(&self.now_us), self.now_us);
+        self.disturb(period, Some(member), Reach::Everything);
+        self.leave(member);
     }
 
     fn leave(&mut self, member: u64) {
