@@ -69,7 +69,9 @@ impl Pace {
         if is_caught_up {
             self.caught_up = Instant::now();
         }
-        let is_late = !is_caught_up && self.caught_up.elapsed() + round >= LAG_TIME_MAX;
+        // Without work, an old measurement shows only that a call has stalled.
+        let is_behind = lag > 0 || !is_caught_up && self.load.batches > 0;
+        let is_late = is_behind && self.caught_up.elapsed() + round >= LAG_TIME_MAX;
         let is_too_slow = (1..=lag).contains(&self.last_lag) || is_late;
         self.skips_values = std::mem::take(&mut self.load).needs_skipping() || is_too_slow;
         self.last_lag = lag;
@@ -101,5 +103,18 @@ mod tests {
         };
         let cases = [(2, 1), (3, 1), (4, 1), (3, 3)];
         assert_eq!(cases.map(skips), [false, false, true, true]);
+    }
+
+    #[test]
+    fn old_measurement_without_lag_makes_only_a_busy_mirror_skip_values() {
+        for is_busy in [false, true] {
+            let (mut pace, age) = (Pace::new(), MEASUREMENT_AGE_MAX);
+            pace.caught_up -= age;
+            if is_busy {
+                pace.load.add_batch(age, 0);
+            }
+            pace.measured(0, Instant::now() - age, age);
+            assert_eq!(pace.skips_values, is_busy);
+        }
     }
 }

@@ -111,11 +111,11 @@ impl Plan {
         })
     }
 
-    /// Returns the time that the mirror may take to read `bytes` in pages of the size that the plan sets. A page needs one
-    /// round trip to a member, and one between the members.
-    pub fn page_reads_ms(&self, bytes: u64) -> u64 {
+    /// Returns the time that the mirror may take to read `keys` of `key_bytes` each, in pages of the size that the plan sets.
+    /// A page needs one round trip to a member, and one between the members.
+    pub fn page_reads_ms(&self, keys: u64, key_bytes: usize) -> u64 {
         let size = self.tuning.get("mirror_page_bytes");
-        size.map_or(0, |size| bytes / (*size).max(1) as u64) * 2 * self.trip_ms()
+        size.map_or(0, |size| keys / (size / key_bytes).max(1) as u64) * 2 * self.trip_ms()
     }
 
     /// Returns the time that the limits allow for one round trip.

@@ -5,6 +5,9 @@ use crate::facts::timeline::Timeline;
 use crate::record::{FaultEvent, HistoryEventKind, Op, Outcome, StallFault};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A member that stops gives open calls five seconds (`docs/running.md`). The rest allows for clock drift.
+const SHUTDOWN_MAX_US: u64 = 6_000_000;
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ActiveFault<'h> {
     Member(u64, MemberFault),
@@ -391,7 +394,11 @@ impl<'h> ClusterStabilityTracker<'h> {
             .rotted_us
             .get(&member)
             .max(self.applied_us.get(&member));
-        let period = (*since_us.unwrap_or(&self.now_us), self.now_us);
+        let earliest_us = self.now_us.saturating_sub(SHUTDOWN_MAX_US);
+        let period = (
+            earliest_us.max(*since_us.unwrap_or(&self.now_us)),
+            self.now_us,
+        );
         self.disturb(period, Some(member), Reach::Everything);
         self.leave(member);
     }

@@ -56,8 +56,7 @@ impl Workload for MirrorWorkload {
         let (plan, seed) = (&run.plan, run.seed);
         let spec = plan.mirror.clone().expect("the plan has a mirror");
         let idle_keys = spec.idle_keys.unwrap_or(0);
-        let idle_ms =
-            plan.copy_ms(|_| idle_keys) + plan.page_reads_ms(idle_keys * IDLE_VALUE_BYTES as u64);
+        let idle_ms = plan.copy_ms(|_| idle_keys) + plan.page_reads_ms(idle_keys, IDLE_VALUE_BYTES);
         let context = Arc::new(MirrorContext {
             spec,
             idle_copy: Duration::from_millis(idle_ms),
