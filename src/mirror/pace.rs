@@ -20,7 +20,7 @@ pub(super) struct Pace {
     pub(super) load: Load,
     /// Number of uncopied revisions in the last measurement.
     last_lag: i64,
-    /// Time of the last measurement that had no uncopied revisions and was recent enough to be shown, or of the watch's start.
+    /// Time of the last measurement at which the mirror was not behind, or of the watch's start.
     caught_up: Instant,
     /// Time and lag of the measurement with which the next warning compares.
     late_since: Option<(Instant, i64)>,
@@ -66,11 +66,11 @@ impl Pace {
     /// poll began, which is about the time until the next decision.
     pub(super) fn measured(&mut self, lag: i64, began: Instant, round: Duration) {
         let is_caught_up = lag == 0 && began.elapsed() < MEASUREMENT_AGE_MAX;
-        if is_caught_up {
-            self.caught_up = Instant::now();
-        }
         // Without work, an old measurement shows only that a call has stalled.
         let is_behind = lag > 0 || !is_caught_up && self.load.batches > 0;
+        if !is_behind {
+            self.caught_up = Instant::now();
+        }
         let is_late = is_behind && self.caught_up.elapsed() + round >= LAG_TIME_MAX;
         let is_too_slow = (1..=lag).contains(&self.last_lag) || is_late;
         self.skips_values = std::mem::take(&mut self.load).needs_skipping() || is_too_slow;
@@ -114,6 +114,8 @@ mod tests {
                 pace.load.add_batch(age, 0);
             }
             pace.measured(0, Instant::now() - age, age);
+            assert_eq!(pace.skips_values, is_busy);
+            pace.measured(1, Instant::now(), age);
             assert_eq!(pace.skips_values, is_busy);
         }
     }
