@@ -154,8 +154,11 @@ impl<'e> LogReplayer<'_, 'e> {
             Some(reported) => reported,
             None => return Err(report_unknown_decision(self.findings, entry, call)),
         };
-        // The model does not track which members have started. This error only implies that the caller was authorised.
-        if reported == Err(Refusal::NotEnoughStarted) {
+        // The model knows neither which members have started nor their IDs. These errors only imply that the caller was
+        // authorised.
+        if reported == Err(Refusal::NotEnoughStarted)
+            || reported == Err(Refusal::MemberNotFound) && self.names_former_id(call, index)
+        {
             let decided = self.pass.model.decide(caller, call.op);
             if decided.err().is_none_or(Refusal::is_about_members) {
                 return Ok(());
@@ -211,6 +214,24 @@ impl<'e> LogReplayer<'_, 'e> {
             self.findings.record(violation);
         }
         Ok(())
+    }
+
+    /// Whether the machine that `call` names got a new ID after the call was sent, and before its entry at `index`.
+    fn names_former_id(&self, call: &ClientCall<'_>, index: u64) -> bool {
+        let (Op::MemberRemove { old: machine }
+        | Op::MemberPromote { new: machine }
+        | Op::MemberUpdate { of: machine, .. }) = call.op
+        else {
+            return false;
+        };
+        let evidence = self.pass.evidence;
+        let earlier = evidence
+            .log
+            .entries()
+            .take_while(|it| it.applied.index < index);
+        let since = earlier.filter(|it| it.is_ok() && it.first_applied.event > call.sent);
+        let mut ops = since.filter_map(|it| Some(evidence.run.call(it.call?).op));
+        ops.any(|op| matches!(op, Op::MemberAdd { new, .. } if new == machine))
     }
 
     /// Checks that the cluster still has an administrator if auth is enabled (property P16). The rules of the reference
