@@ -95,14 +95,15 @@ impl<'a> MirrorSession<'a, '_> {
         let mut follower = self.start_follower().await?;
         let mut next_poll = Instant::now();
         loop {
-            if self.state.leases.is_urgent() {
-                self.state.leases.renew([self.from, self.to]).await?;
-            }
+            self.renew_if_urgent().await?;
             if Instant::now() >= next_poll {
                 self.flush(&mut follower).await?;
                 self.rule_out_changes(&mut follower).await?;
                 self.report_lag(&mut follower);
                 self.poll(&mut follower).await?;
+                self.report_if_caught_up(&mut follower);
+                // Within the interval, a slow renewal would leave no time to copy before the next poll.
+                self.renew_if_urgent().await?;
                 next_poll = Instant::now() + POLL_INTERVAL;
             }
             self.report_if_caught_up(&mut follower);
@@ -141,6 +142,13 @@ impl<'a> MirrorSession<'a, '_> {
             }
             follower.received = by_revision(response.events, &self.settings.position_key);
         }
+    }
+
+    async fn renew_if_urgent(&mut self) -> Result<(), MirrorError> {
+        if self.state.leases.is_urgent() {
+            self.state.leases.renew([self.from, self.to]).await?;
+        }
+        Ok(())
     }
 
     /// Adds the changes of one source revision to the batch. If that has no room, it is applied instead, and the changes
