@@ -201,7 +201,10 @@ impl SimulatedJwtKeys {
         settings.public = vec![PUBLIC_FILE.into()];
         settings.jwks = Some(JWKS_FILE.into());
         settings.claims = state.provider.claim_requirements();
-        let has_invalid_file = state.member(member).invalid.is_some();
+        let files = state.member(member);
+        // The polls of the previous process must not restore the file during the first attempt to start.
+        files.invalid_reads = 0;
+        let has_invalid_file = files.invalid.is_some();
         drop(guard);
         if has_invalid_file {
             // The member must not start with this file, and the monitor reports it if it does. The operator then
