@@ -204,12 +204,14 @@ impl Verdict {
     ///
     /// Of two failures of one kind, the earlier is kept, because the other may be its consequence. That is `self`, unless
     /// the times of two violations say otherwise. Of two undecided checks, `later` is kept, because the end of a run says
-    /// why its history is insufficient.
+    /// why its history is insufficient. A lack of coverage replaces no other doubt, because some commands tolerate it.
     #[must_use]
     pub fn or(self, later: Verdict) -> Verdict {
         use VerdictKind::{Nondeterminism, Ok, Stuck, Undecided, Violation};
         let time = |finding: &Verdict| finding.subjects.at_us;
+        let is_coverage = |it: &Verdict| it.property.as_deref() == Some(Property::Coverage.id());
         match (self.kind, later.kind) {
+            (Undecided, Undecided) if is_coverage(&later) && !is_coverage(&self) => self,
             (Violation, Violation) if time(&later).is_some() && time(&later) < time(&self) => later,
             (Violation, _) | (_, Ok) => self,
             (Ok | Undecided, _) | (_, Violation) => later,
@@ -280,5 +282,13 @@ mod tests {
                 assert_eq!(&first.clone().or(later.clone()), expected);
             }
         }
+    }
+
+    #[test]
+    fn lack_of_coverage_hides_no_other_doubt() {
+        let [coverage, doubt] =
+            [Property::Coverage, Property::History].map(|it| Verdict::undecided(it, String::new()));
+        assert_eq!(coverage.clone().or(doubt.clone()), doubt);
+        assert_eq!(doubt.clone().or(coverage), doubt);
     }
 }
