@@ -13,7 +13,7 @@ use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunVariation};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::Op;
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -158,9 +158,14 @@ impl Evidence {
         let control = without_steps(&spec.plan, is_removal);
         let first = spec.plan.first_seed();
         for seed in (0..CONTROL_SEEDS).map(|it| first.wrapping_add(it)) {
-            if self.denials.unproved().is_some() {
-                self.denials
-                    .add(&run(&control, seed, &spec.options).notes.denials);
+            if self.denials.unproved().is_some() && self.doubts.is_empty() {
+                let control = run(&control, seed, &spec.options);
+                self.add_doubt(violation_of_control(
+                    &control.verdict,
+                    control.seed,
+                    control.bug,
+                ));
+                self.denials.add(&control.notes.denials);
             }
         }
         self.add_doubt(self.denials.unproved().map(|step| {
@@ -190,6 +195,11 @@ impl Evidence {
         }
         let control = without_steps(&spec.plan, |it| it.when.label.as_deref() == Some(change));
         let control = run(&control, spec.seed, &spec.options);
+        self.add_doubt(violation_of_control(
+            &control.verdict,
+            control.seed,
+            control.bug,
+        ));
         let is_allowed = control.notes.racing_answers.get(call).copied();
         if lacks_allowed && is_allowed != Some(true) {
             self.add_doubt([format!(
@@ -202,6 +212,15 @@ impl Evidence {
             )]);
         }
     }
+}
+
+/// Describes the `verdict` of a run without some of the plan's steps, if it is a violation that neither the plan's
+/// expectations nor a planted `bug` explain.
+fn violation_of_control(verdict: &Verdict, seed: u64, bug: Option<&str>) -> Option<String> {
+    let is_general = verdict.property.as_deref() != Some(Property::Scenario.id());
+    (verdict.kind == VerdictKind::Violation && is_general && bug.is_none()).then(|| {
+        format!("with reads in place of the tested changes of access, seed {seed} gives {verdict}")
+    })
 }
 
 /// Replaces the clients' unwanted steps by reads, so that all other steps keep their places and times.
@@ -243,4 +262,22 @@ fn removes_access(op: &Op) -> bool {
                 | RoleAdd { .. }
                 | UserAdd { .. }
         )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unexplained_violation_of_a_control_run_is_a_doubt() {
+        for (property, bug, is_doubt) in [
+            (Property::P1, None, true),
+            (Property::P1, Some("bug"), false),
+            (Property::Scenario, None, false),
+        ] {
+            let verdict = Verdict::violation(property, String::new());
+            assert_eq!(violation_of_control(&verdict, 1, bug).is_some(), is_doubt);
+        }
+        assert_eq!(violation_of_control(&Verdict::ok(), 1, None), None);
+    }
 }
