@@ -19,7 +19,7 @@ fn spec(plan: Plan) -> RunSpec {
 }
 
 /// Returns the verdict of `run` on the plan's first seed, which its history must repeat.
-fn conclusion(plan: Plan, own_seeds: &[u64]) -> Verdict {
+pub(super) fn conclusion(plan: Plan, own_seeds: &[u64]) -> Verdict {
     let (spec, mut evidence) = (spec(plan), Evidence::default());
     let mut run = run(&spec.plan, spec.seed, &spec.options);
     evidence.check_run(&spec, &mut run);
@@ -107,7 +107,7 @@ fn race_whose_change_does_not_decide_its_call_is_undecided() {
 }
 
 /// Returns a plan in which `admin` and `alice` take these steps. Alice may write the key `a`.
-fn plan_with(admin: &str, alice: &str) -> Plan {
+pub(super) fn plan_with(admin: &str, alice: &str) -> Plan {
     let text = format!(
         "version = 1\nname = 'p'\nliveness = {{ user = 'root', password = 'p' }}
         setup = [
@@ -124,10 +124,10 @@ fn plan_with(admin: &str, alice: &str) -> Plan {
     toml::from_str(&text).unwrap()
 }
 
-const ADMIN: &str =
+pub(super) const ADMIN: &str =
     "{ do = 'login', user = 'root', password = 'p' }, { do = 'role-add', role = 'other' },
     { do = 'revoke-role', user = 'alice', role = 'app', wait_for = 'first', label = 'revoke' }";
-const ALICE: &str =
+pub(super) const ALICE: &str =
     "{ do = 'login', user = 'alice', password = 'p' }, { do = 'put', key = 'a', label = 'first' },
     { do = 'put', key = 'a', wait_for = 'revoke' }";
 

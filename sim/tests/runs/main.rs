@@ -23,6 +23,7 @@ mod revocation_table;
 mod shrinking;
 #[path = "../size/mod.rs"]
 mod size;
+mod untested_removals;
 mod user_plans;
 
 use gatehouse_judge::record::{

@@ -2,7 +2,7 @@
 //! show that the plan does not test what its author meant.
 
 use super::outcome::StepOutcome;
-use super::removals::FirstRemovals;
+use super::removals::{FirstRemovals, is_removal};
 use crate::run::recorder::RunDiagnostics;
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunExpectations};
 use gatehouse_judge::Refusal;
@@ -84,6 +84,35 @@ pub(super) fn note(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagno
     note_unknown_sessions(plan, steps, notes);
     if !has_counts {
         note_disabled_auth(plan, steps, notes);
+        note_untested_removal(plan, steps, notes);
+    }
+}
+
+/// Notes a missed goal if `steps` take access away, but no call of an affected client ends after that with an answer.
+fn note_untested_removal(plan: &Plan, steps: &[StepOutcome<'_>], notes: &mut RunDiagnostics) {
+    let is_unchecked = |it: &StepOutcome<'_>| is_removal(it.step) && it.step.when.expect.is_none();
+    let Some(first) = steps.iter().find(|it| is_unchecked(it)) else {
+        return;
+    };
+    let removals = FirstRemovals::new(plan, steps, |it| is_removal(it.step));
+    // Its client's logins do not tell the user of such a call.
+    let may_be_anyone = |it: &StepOutcome<'_>| {
+        it.step.when.use_token_of.is_some() || plan.clients[it.position.0].certificate.is_some()
+    };
+    // A step with an `expect` has a goal of its own.
+    let is_test = |it: &StepOutcome<'_>| {
+        (removals.precede(it) || may_be_anyone(it) && first.call <= it.latest_call)
+            && (it.is_answered() || it.step.when.expect.is_some())
+            && !(is_removal(it.step) && it.has_succeeded())
+    };
+    if !steps.iter().any(is_test) {
+        let sentence = format!(
+            "no affected client got an answer after {}; add a call that waits for that step, or give the step an `expect`",
+            first.name(plan)
+        );
+        notes
+            .missed_goals
+            .insert("tested removal".to_owned(), sentence);
     }
 }
 
