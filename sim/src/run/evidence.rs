@@ -150,6 +150,17 @@ impl Evidence {
         self.check_denials(spec);
     }
 
+    /// Runs `plan`, which lacks some steps of the plan of `spec`. An unexplained violation makes the result `undecided`.
+    fn run_control(&mut self, plan: &Arc<Plan>, seed: u64, spec: &RunSpec) -> FinishedRun {
+        let control = run(plan, seed, &spec.options);
+        self.add_doubt(violation_of_control(
+            &control.verdict,
+            control.seed,
+            control.bug,
+        ));
+        control
+    }
+
     /// Unless the runs have shown it, repeats the plan without the clients' removals to see that these cause a denial.
     fn check_denials(&mut self, spec: &RunSpec) {
         if self.denials.unproved().is_none() || !self.verdict().is_ok() {
@@ -159,12 +170,7 @@ impl Evidence {
         let first = spec.plan.first_seed();
         for seed in (0..CONTROL_SEEDS).map(|it| first.wrapping_add(it)) {
             if self.denials.unproved().is_some() && self.doubts.is_empty() {
-                let control = run(&control, seed, &spec.options);
-                self.add_doubt(violation_of_control(
-                    &control.verdict,
-                    control.seed,
-                    control.bug,
-                ));
+                let control = self.run_control(&control, seed, spec);
                 self.denials.add(&control.notes.denials);
             }
         }
@@ -194,12 +200,7 @@ impl Evidence {
             return;
         }
         let control = without_steps(&spec.plan, |it| it.when.label.as_deref() == Some(change));
-        let control = run(&control, spec.seed, &spec.options);
-        self.add_doubt(violation_of_control(
-            &control.verdict,
-            control.seed,
-            control.bug,
-        ));
+        let control = self.run_control(&control, spec.seed, spec);
         let is_allowed = control.notes.racing_answers.get(call).copied();
         if lacks_allowed && is_allowed != Some(true) {
             self.add_doubt([format!(
