@@ -204,7 +204,7 @@ impl Verdict {
     ///
     /// Of two failures of one kind, the earlier is kept, because the other may be its consequence. That is `self`, unless
     /// the times of two violations say otherwise. Of two undecided checks, `later` is kept, because the end of a run says
-    /// why its history is insufficient. A lack of coverage replaces no other doubt, because some commands tolerate it.
+    /// why its history is insufficient. A lack of coverage replaces no other reason, because some commands exit with 0 for it.
     #[must_use]
     pub fn or(self, later: Verdict) -> Verdict {
         use VerdictKind::{Nondeterminism, Ok, Stuck, Undecided, Violation};
