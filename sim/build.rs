@@ -14,7 +14,7 @@ fn main() {
         "sim/check",
         "sim/clients",
         "sim/judge",
-        "sim/members",
+        "sim/madsim",
     ];
     gatehouse_commit::emit("..", &packages);
     // The results of several machines with the same HEAD must name the same commit.

@@ -25,7 +25,7 @@ mod shutdown;
 mod simulate;
 // Included by path, because its crate depends on this one.
 #[cfg(simulated)]
-#[path = "../../../sim/members/src/syscall_shim.rs"]
+#[path = "../../../sim/madsim/src/syscall_shim.rs"]
 #[expect(unreachable_pub, reason = "the module is public in its own crate")]
 mod syscall_shim;
 #[cfg(simulated)]

@@ -224,7 +224,7 @@ const CRATES: [&str; 8] = [
     "sim/src",
     "sim/clients/src",
     "sim/judge/src",
-    "sim/members/src",
+    "sim/madsim/src",
     "sim/check/src",
     "sim/mutants/src",
 ];

@@ -313,7 +313,7 @@ fn simulator_output_does_not_use_debug_formatting() {
         "sim/clients/src/calls/outcome.rs",
         "sim/src/support/captured_log.rs",
         "sim/src/sequences/checked.rs",
-        "sim/members/src/client.rs",
+        "sim/madsim/src/client.rs",
     ];
     let mut found = Vec::new();
     for source in sources(&["sim"]) {

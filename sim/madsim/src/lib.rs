@@ -68,7 +68,7 @@
 //!
 //! # Example
 //!
-//! `sim/members/examples/unfenced_worker.rs` is a complete program for both production and simulation; only `main` and
+//! `sim/madsim/examples/unfenced_worker.rs` is a complete program for both production and simulation; only `main` and
 //! `connect` differ between the two. Two workers increment a shared counter for each finished job, under a lock that
 //! expires with its lease. The first command below finds a seed on which a paused worker loses the lock, resumes, and
 //! overwrites the counter with a stale value. With the argument `fenced`, each write checks that the worker still has
