@@ -1,5 +1,5 @@
 //! Passes the git commit to the program, for `--version`.
 
 fn main() {
-    gatehouse_commit::emit("..", &[".", "live", "sim/clients", "sim/judge"]);
+    gatehouse_commit::emit("..", &[".", "live", "sim/plans", "sim/judge"]);
 }

@@ -12,7 +12,7 @@ fn main() {
         ".",
         "sim",
         "sim/check",
-        "sim/clients",
+        "sim/plans",
         "sim/judge",
         "sim/madsim",
     ];

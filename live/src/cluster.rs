@@ -11,10 +11,10 @@ use crate::runner::{PlanResult, PlanRunner};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::random_u64;
 
-use gatehouse_clients::fuzz::SharedOrDisposableCluster;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::live::{RuleSet, crash_finding};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_plans::fuzz::SharedOrDisposableCluster;
+use gatehouse_plans::plan::Plan;
 use pb::cluster_client::ClusterClient;
 use pb::maintenance_client::MaintenanceClient;
 

@@ -1,7 +1,7 @@
 //! Errors that stop `gatehouse-live` before it can check a history.
 
-use gatehouse_clients::plan::scenarios::ScenarioError;
 use gatehouse_judge::history_file::HistoryError;
+use gatehouse_plans::plan::scenarios::ScenarioError;
 use std::io;
 use std::path::PathBuf;
 use tonic::Status;

@@ -2,10 +2,10 @@
 //! data in the cluster.
 
 use gatehouse::platform::random_u64;
-use gatehouse_clients::fuzz::LIVE_LEASE_IDS;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::{Compare, Grant, Op, Reply, ReturnedKeyValue, WatchRequest};
 use gatehouse_judge::text::Text;
+use gatehouse_plans::fuzz::LIVE_LEASE_IDS;
+use gatehouse_plans::plan::Plan;
 
 /// Name of the root user and the root role. Both are shared by the whole cluster and are never prefixed.
 pub(crate) const ROOT: &str = "root";
@@ -190,7 +190,7 @@ impl PlanNamespace {
                     self.rename(op);
                 }
             }
-            // No other operation that `gatehouse_clients::fuzz::adapt_to_cluster` keeps has a key, a name or a lease.
+            // No other operation that `gatehouse_plans::fuzz::adapt_to_cluster` keeps has a key, a name or a lease.
             _ => {}
         }
     }

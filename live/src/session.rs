@@ -10,14 +10,14 @@ use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::reproduction::{self, FailedPlan};
 use crate::results::AccumulatedPlanResults;
 use crate::runner::{PlanRunner, operations};
-use gatehouse_clients::fuzz::{
-    SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan, omitted_on_cluster,
-};
-use gatehouse_clients::plan::scenarios::{self, Scenario};
-use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::live::RuleSet;
 use gatehouse_judge::record::{Op, PasswordForm};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::fuzz::{
+    SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan, omitted_on_cluster,
+};
+use gatehouse_plans::plan::scenarios::{self, Scenario};
+use gatehouse_plans::plan::{Plan, PlanStep};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;

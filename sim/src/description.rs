@@ -4,10 +4,10 @@
 use crate::report::{calls_in_race, race};
 use crate::run::FinishedRun;
 use gatehouse_check::output::{print_explanation, print_wrapped};
-use gatehouse_clients::findings::Triage;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_plans::findings::Triage;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;

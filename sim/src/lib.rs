@@ -44,4 +44,4 @@ mod support;
 
 // Plans and their generator are in a separate crate, because they are also used with real clusters.
 #[doc(hidden)]
-pub use gatehouse_clients::{fuzz, matrix, plan};
+pub use gatehouse_plans::{fuzz, matrix, plan};

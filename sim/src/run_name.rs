@@ -2,8 +2,8 @@
 //! `token-lag:7/120:3`. The plan is a scenario, a file, or the profile of a generated plan, as in `disk:7`.
 
 use crate::quoting::quoted;
-use gatehouse_clients::fuzz::FuzzProfile;
-use gatehouse_clients::plan::{Plan, RunVariation, scenarios};
+use gatehouse_plans::fuzz::FuzzProfile;
+use gatehouse_plans::plan::{Plan, RunVariation, scenarios};
 use std::path::Path;
 use std::str::FromStr;
 

@@ -3,12 +3,12 @@
 
 use crate::error::LiveError;
 use crate::members::{AdminClient, locked};
-use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::plan::{
+use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::environment::ClientEnvironment;
+use gatehouse_plans::plan::{
     Fault, FaultKind, FaultTime, MemberRole, MemberSelector as Chosen, RandomRange,
 };
-use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};

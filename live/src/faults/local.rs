@@ -3,12 +3,12 @@
 use crate::error::LiveError;
 use crate::local::{LinkFault, LinkFaultEffect, LocalCluster};
 use clap::ValueEnum;
-use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::plan::{
+use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::environment::ClientEnvironment;
+use gatehouse_plans::plan::{
     Fault, FaultKind, FaultTime, LinkDirection, MemberRole, MemberSelector, RandomRange,
 };
-use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -250,7 +250,7 @@ fn links(senders: &[u64], receivers: &[u64], direction: LinkDirection) -> Vec<(u
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_clients::fuzz::live_plan;
+    use gatehouse_plans::fuzz::live_plan;
 
     #[test]
     fn generated_faults_are_valid_and_supported_for_every_cluster_size() {

@@ -3,11 +3,11 @@
 use super::sequence::{as_etcdctl_would_run, is_on_one_member, make_loadable, sequential_variants};
 use super::setup::shorter_setups;
 use crate::error::LiveError;
-use gatehouse_clients::plan::Plan;
-use gatehouse_clients::reduce::removal::{SECTIONS, ShrinkablePlanSection};
-use gatehouse_clients::reduce::simplification::REAL_CLUSTER_SIMPLIFIERS;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::Plan;
+use gatehouse_plans::reduce::removal::{SECTIONS, ShrinkablePlanSection};
+use gatehouse_plans::reduce::simplification::REAL_CLUSTER_SIMPLIFIERS;
 use std::time::{Duration, Instant};
 
 /// Number of runs that measure how often the shrunk plan fails.

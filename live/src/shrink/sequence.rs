@@ -2,12 +2,12 @@
 //! in which they were sent. Most auth bugs need no concurrency, and such a plan shows them in a few runs.
 
 use crate::namespace::ROOT;
-use gatehouse_clients::plan::{
+use gatehouse_judge::calls::{self, Call};
+use gatehouse_judge::record::{History, Op, Outcome};
+use gatehouse_plans::plan::{
     ClientSpec, ExpectedOutcome, Fault, FaultKind, FaultTime, LinkDirection, MEMBERS_MAX,
     MemberSelector, Plan, PlanStep, RandomRange,
 };
-use gatehouse_judge::calls::{self, Call};
-use gatehouse_judge::record::{History, Op, Outcome};
 use std::collections::BTreeSet;
 
 /// Name under which a history records the calls of a plan's set-up.

@@ -1,8 +1,8 @@
 //! Guesses which set-up steps a shrunk plan needs. A right guess saves the many runs that remove one step each.
 
 use crate::namespace::ROOT;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::Op;
+use gatehouse_plans::plan::Plan;
 use std::collections::BTreeSet;
 
 /// Returns variants of `plan` with fewer set-up steps, the shortest variant first.

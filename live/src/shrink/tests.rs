@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::error::LiveError;
-use gatehouse_clients::fuzz::live_plan;
-use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::record::{Event, Header, History, HistoryEventKind, Op};
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::fuzz::live_plan;
+use gatehouse_plans::plan::{Plan, PlanStep};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 

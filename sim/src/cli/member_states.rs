@@ -1,7 +1,7 @@
 //! Formats the members' states that `replay --until` prints.
 
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::abbreviate::one_line;
+use gatehouse_plans::plan::Plan;
 use gatehouse_sim::run::{FinishedRun, MemberState};
 use serde::Serialize;
 use std::collections::BTreeMap;

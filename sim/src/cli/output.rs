@@ -3,13 +3,13 @@
 use crate::cli::expected_coverage::is_expected;
 use crate::cli::member_states::{self, MemberSummary};
 pub(crate) use gatehouse_check::output::{json_line, print_wrapped};
-use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::coverage::RuleCoverage;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::findings::{Triage, triage_all};
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use gatehouse_sim::run_name::is_generated;
 use serde::Serialize;

@@ -2,10 +2,10 @@
 
 use super::build::{EtcdBinary, build, release_of};
 use super::error::EtcdBuildError;
-use gatehouse_clients::plan::EtcdLimit;
 use gatehouse_judge::live::{CRASH, STUCK};
 use gatehouse_judge::live::{covers, is_known_signature};
 use gatehouse_judge::record::{RuleSet, SimulatedEtcd};
+use gatehouse_plans::plan::EtcdLimit;
 use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::io;

@@ -18,8 +18,8 @@ pub use orders::{OrderSearchResult, OrderSummary, explore_orders};
 pub use separation::Precedence;
 
 use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
-use gatehouse_clients::plan::{Plan, RandomRange, ScheduledCrash, Stall};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::plan::{Plan, RandomRange, ScheduledCrash, Stall};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 

@@ -6,9 +6,9 @@
 
 use super::separation::{Precedence, separate};
 use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
-use gatehouse_clients::plan::{Plan, Race, RaceEvent as Event, RaceOrder};
 use gatehouse_judge::record::CallStage;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::plan::{Plan, Race, RaceEvent as Event, RaceOrder};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

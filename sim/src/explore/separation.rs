@@ -1,6 +1,6 @@
 //! Finds a short condition that tells the failing orders of a race from the passing ones.
 
-use gatehouse_clients::plan::{RaceEvent, RaceOrder};
+use gatehouse_plans::plan::{RaceEvent, RaceOrder};
 use std::collections::BTreeSet;
 
 /// The letters of two events, of which the first happens before the second.

@@ -1,6 +1,5 @@
 //! Extracts the data for the HTML report from the events of a run.
 
-use gatehouse_clients::findings::Triage;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, Op,
@@ -9,6 +8,7 @@ use gatehouse_judge::record::{
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
+use gatehouse_plans::findings::Triage;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

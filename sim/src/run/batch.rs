@@ -2,7 +2,7 @@
 //! so the degree of parallelism affects only the elapsed time, never a result.
 
 use crate::run::{FinishedRun, RunOptions, run};
-use gatehouse_clients::plan::Plan;
+use gatehouse_plans::plan::Plan;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

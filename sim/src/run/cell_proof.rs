@@ -2,11 +2,11 @@
 
 use super::member_state::MemberAtMoment;
 use super::recorder::{CellAnswer, RunDiagnostics};
-use gatehouse_clients::matrix::{Cell, Phase, State, labels};
-use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::calls::{self, Call, notes::V2_NO_VALUE};
 use gatehouse_judge::record::{AnnotationKind, History, Op, Outcome};
 use gatehouse_judge::{Refusal, words};
+use gatehouse_plans::matrix::{Cell, Phase, State, labels};
+use gatehouse_plans::plan::{Plan, PlanStep};
 use std::collections::BTreeMap;
 
 /// Says what is missing, if `plan` is that of a cell and its run does not prove the cell. Otherwise notes the callers' answers.

@@ -6,12 +6,12 @@ use crate::run::credentials::{password, tls};
 use crate::run::holds::Holds;
 use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
-use gatehouse_clients::calls::RecordingClient;
-use gatehouse_clients::environment::{ClientEnvironment, ClientHolds, FinishedStep};
-use gatehouse_clients::labels::PlanStepProgressByLabel;
-use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
-use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op};
+use gatehouse_plans::calls::RecordingClient;
+use gatehouse_plans::environment::{ClientEnvironment, ClientHolds, FinishedStep};
+use gatehouse_plans::labels::PlanStepProgressByLabel;
+use gatehouse_plans::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
+use gatehouse_plans::rng::Rng;
 use std::sync::{Arc, OnceLock};
 
 /// A raft ID that no etcd member has, because their IDs are hashes.

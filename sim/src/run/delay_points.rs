@@ -5,8 +5,8 @@
 
 use super::recorder::{DelaySubject, HistoryRecorder};
 use gatehouse::message_hooks::{MessageDeliveryDecision, decide};
-use gatehouse_clients::labels::PlanStepProgressByLabel;
-use gatehouse_clients::plan::Plan;
+use gatehouse_plans::labels::PlanStepProgressByLabel;
+use gatehouse_plans::plan::Plan;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use super::cluster::MemberFailure;
 use crate::etcd::Etcd;
-use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
-use gatehouse_clients::plan::{EtcdLimit, Plan, scenarios};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::ClusterTiming;
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::fuzz::adapt_scenario_to_etcd;
+use gatehouse_plans::plan::{EtcdLimit, Plan, scenarios};
 
 /// Time that etcd may wait for its own timers before it responds, in milliseconds. The slowest looks for expired leases
 /// twice a second.

@@ -9,11 +9,11 @@ use super::denial_evidence::DenialEvidence;
 use super::finished::FinishedRun;
 use super::run;
 use super::step_outcomes::is_removal;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunVariation};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep, RunVariation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

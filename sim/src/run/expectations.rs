@@ -2,11 +2,11 @@
 //! points, without which an "ok" verdict would prove little, and the longest time that a retrying client may wait for a
 //! response.
 
-use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::{Plan, RunExpectations};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! The result of a run.
 
 use super::recorder::RunDiagnostics;
-use gatehouse_clients::plan::ExpectedOutcome;
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::subjects::SequenceStep;
+use gatehouse_plans::plan::ExpectedOutcome;
 
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;

@@ -4,7 +4,7 @@ use super::denial_evidence::DenialEvidence;
 use super::finished::FinishedRun;
 use super::{etcd_verdict, faults};
 use crate::run_name::is_generated;
-use gatehouse_clients::plan::Plan;
+use gatehouse_plans::plan::Plan;
 
 /// Adds the plan's faults, stalls and windows to the goals that `run` has missed, or clears them if the plan states none.
 pub(super) fn complete(plan: &Plan, run: &mut FinishedRun) {

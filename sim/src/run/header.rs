@@ -4,10 +4,10 @@ use super::recorder::RunDiagnostics;
 use super::{RunOptions, etcd_verdict, faults};
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
-use gatehouse_clients::plan::{ClusterSpec, NetworkSpec, Plan, RunVariation, SimpleTokenConfig};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Header, RuleSet};
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::{ClusterSpec, NetworkSpec, Plan, RunVariation, SimpleTokenConfig};
 use serde_json::json;
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].

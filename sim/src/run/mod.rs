@@ -52,9 +52,9 @@ pub use recorder::{
 
 use gatehouse::planted::Bug;
 use gatehouse::platform::links;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_plans::plan::Plan;
 use simulation::Simulation;
 use std::sync::Arc;
 use std::time::Instant;

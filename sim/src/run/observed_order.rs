@@ -1,9 +1,9 @@
 //! Reads from a history in which order the events of the two racing steps have happened.
 
 use super::recorder::{ObservedOrder, Obstacle, RunDiagnostics};
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, Race, RaceEvent, RaceOrder};
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::record::{CallStage, History, HistoryEventKind};
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, Race, RaceEvent, RaceOrder};
 use std::mem::discriminant;
 
 /// Returns `None` if the plan has no two racing steps, or if the history does not show their stages.

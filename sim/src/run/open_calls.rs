@@ -1,10 +1,10 @@
 //! Adds to the verdict of an unfinished run the calls that were still open at its end, and what each of them waited for.
 
 use super::time_limit;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::record::{History, Op, Outcome};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_plans::plan::Plan;
 use std::collections::BTreeMap;
 
 const NAMED_CALLS_MAX: usize = 4;

@@ -1,10 +1,10 @@
 //! Decides whether the plan or the cluster is the reason why a run has reached `limit_ms`.
 
 use super::probes::liveness::LivenessCheckTimeouts;
-use gatehouse_clients::plan::{Plan, TIMEOUT_MS};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Op, V2Ask};
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::{Plan, TIMEOUT_MS};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

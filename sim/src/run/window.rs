@@ -1,7 +1,7 @@
 //! The delay windows of a run: the server's delay points, and the points of preemption.
 
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_clients::plan::DelayWindow;
+use gatehouse_plans::plan::DelayWindow;
 use std::cell::RefCell;
 use std::time::Duration;
 

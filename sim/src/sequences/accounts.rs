@@ -7,7 +7,7 @@ use super::cluster::SequenceCluster;
 use crate::support::session::Session;
 use futures_util::future::join_all;
 use gatehouse::pb::{authpb::UserAddOptions, etcdserverpb as pb};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use std::time::Duration;
 use tokio::time::sleep;
 

@@ -11,7 +11,7 @@ use crate::support::session::{Session, put};
 use futures_util::future::join_all;
 use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use pb::AlarmType::{Corrupt, Nospace};
 use pb::alarm_request::AlarmAction;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@ use super::cluster::{SequenceCluster, SequenceMember};
 use super::formats::journal_record;
 use super::store_edits::{format_and_staging, id_and_generation, make_older};
 use gatehouse::platform::{Disk, DiskOperation, SimDataFile, SimDisk};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use redb::StorageBackend as _;
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;

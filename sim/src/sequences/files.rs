@@ -10,7 +10,7 @@ use super::random::random_text;
 use super::store_edits::break_invariant;
 use gatehouse::config::Version;
 use gatehouse::platform::{SimDataFile, SimDisk};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 
 /// Where a file comes from.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,7 +3,7 @@
 use super::checked::{Checked, expect};
 use super::client::response;
 use crate::support::session::{Session, metric};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use serde_json::{Value, json};
 use tonic_health::pb::health_check_response::ServingStatus::Serving;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};

@@ -8,7 +8,7 @@ use crate::support::captured_log::CapturedLog;
 use crate::support::session::Session;
 use gatehouse::credential::jwt::{Jwt, KeyFileReader};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use madsim::time::TimeHandle;
 use std::io;
 use std::path::Path;

@@ -3,7 +3,7 @@
 use super::checked::dump;
 use crate::support::jwt_key::{JwtKey, encode_jwt, sign_with_secret};
 use gatehouse::credential::jwt::{JwtClaimRequirements, JwtSettings};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

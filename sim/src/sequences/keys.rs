@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use pb::request_op::Request as TxnOp;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use super::cluster::SequenceCluster;
 use crate::support::session::Session;
 use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 
 const VOTER: u64 = 1;
 const NO_MEMBER: u64 = 98;

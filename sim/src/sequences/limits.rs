@@ -7,7 +7,7 @@ use crate::support::session::Session;
 use futures_util::future::join_all;
 use gatehouse::pb::{authpb, etcdserverpb as pb};
 use gatehouse::platform::scale_limits;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use std::time::Duration;
 
 const STALENESS_MAX: Duration = Duration::from_secs(60);

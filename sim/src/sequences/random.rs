@@ -1,7 +1,7 @@
 //! Random values for the steps of several sequences.
 
 use bytes::Bytes;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 
 pub(super) const KEYS: [&str; 8] = ["a", "a\0", "b", "c", "d", "e", "f", "g"];
 

@@ -9,7 +9,7 @@ use futures_util::future::{join, try_join_all};
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::authpb::permission::Type::Read;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;

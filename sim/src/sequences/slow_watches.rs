@@ -11,7 +11,7 @@ use crate::support::session::{Session, put};
 use gatehouse::pb::authpb::permission::Type::Read;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use gatehouse::tuning;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use pb::request_op::Request as TxnOp;
 use pb::watch_request::RequestUnion;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@ use super::checked::Checked;
 use super::formats::with_row_checksum;
 use gatehouse::pb::gatehousepb as pb;
 use gatehouse::platform::{Disk, SimDisk};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use prost::Message as _;
 use prost::encoding::uint64;
 use redb::{

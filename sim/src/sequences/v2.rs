@@ -7,7 +7,7 @@ use super::random::random_text;
 use super::v2_model::{EVENTS_MAX, KeyError, KeyWrite, SHORT_TTL, V2Model};
 use crate::support::session::Session;
 use gatehouse::config::V2PermissionCheckMode;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;

@@ -12,7 +12,7 @@ use crate::support::session::Session;
 use base64::Engine as _;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::pb::etcdserverpb::{AlarmType::Corrupt, alarm_request::AlarmAction};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::timeout;

@@ -8,7 +8,7 @@ use super::key_model::{KeyModel, KeyVersion, is_in_range, key_value};
 use super::random::{between, random_range};
 use crate::support::session::Session;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use mvccpb::event::EventType;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;

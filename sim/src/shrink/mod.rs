@@ -17,9 +17,9 @@
 mod premises;
 
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
-use gatehouse_clients::plan::{Plan, RunExpectations};
-use gatehouse_clients::reduce::{removal, simplification};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_plans::plan::{Plan, RunExpectations};
+use gatehouse_plans::reduce::{removal, simplification};
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

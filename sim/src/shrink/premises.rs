@@ -4,9 +4,9 @@
 //! do its set-up and its liveness check. There is no correct server to ask, so these rules are conservative.
 
 use crate::run::FinishedRun;
-use gatehouse_clients::plan::{ExpectedOutcome, Fault, FaultKind, Plan, PlanStep};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::plan::{ExpectedOutcome, Fault, FaultKind, Plan, PlanStep};
 
 pub(super) fn without_expectations(plan: &Plan) -> Plan {
     let mut general = plan.clone();

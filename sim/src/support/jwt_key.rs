@@ -3,8 +3,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use gatehouse_clients::plan::KEY_ROTATIONS_MAX;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::plan::KEY_ROTATIONS_MAX;
+use gatehouse_plans::rng::Rng;
 use jsonwebtoken::{Algorithm, EncodingKey};
 use p521::ecdsa::signature::{Signer as _, Verifier as _};
 use p521::ecdsa::{Signature, SigningKey, VerifyingKey};

@@ -11,9 +11,9 @@ pub use significance::BranchComparison;
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::{can_shrink, is_same_failure};
-use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind, Op};
+use gatehouse_plans::plan::{Plan, RunVariation};
 use search::{FailureCausingEventSearch, RerunExecutor};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};

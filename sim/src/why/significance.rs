@@ -71,7 +71,7 @@ pub(super) fn confirm(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_clients::rng::{Rng, RngPurpose};
+    use gatehouse_plans::rng::{Rng, RngPurpose};
 
     /// Returns how many of 1,000 tests confirm a difference between these probabilities of failure.
     fn confirmations(without: f64, with: f64) -> usize {

@@ -3,9 +3,9 @@
 use crate::bugs::built;
 use crate::size::thorough;
 use gatehouse::planted::Bug;
-use gatehouse_clients::fuzz::{self, FuzzProfile};
 use gatehouse_judge::coverage::{Rule, RuleCoverage};
 use gatehouse_judge::record::Op;
+use gatehouse_plans::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::{MaxStaleness, Plan};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Removes the effect of one part of a passing scenario at a time, and tests that the result is never `ok`.
 
 use super::size::thorough;
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::verdict_of;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use gatehouse_sim::explore::explore_orders;
 use gatehouse_sim::plan::{ExpectedOutcome, Plan, PlanStep, RandomRange, scenarios};
 use gatehouse_sim::run::{Caveats, Evidence, RunOptions, RunSpec, run};

@@ -2,8 +2,8 @@
 
 use crate::size::thorough;
 use gatehouse::planted::Bug;
-use gatehouse_clients::fuzz::{self, FuzzProfile};
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome, WatchRequest};
+use gatehouse_plans::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::{Fault, FaultKind, Plan};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};

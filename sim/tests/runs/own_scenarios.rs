@@ -3,9 +3,9 @@
 use super::size::thorough;
 use super::{run_plan, verdict};
 use gatehouse::planted::Bug;
-use gatehouse_clients::reduce::removal::ShrinkablePlanSection;
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::reduce::removal::ShrinkablePlanSection;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use gatehouse_sim::plan::{MemberSelector, Plan, scenarios, text};
 use gatehouse_sim::run::{Caveats, RunOptions, run};
 use gatehouse_sim::shrink::shrink;

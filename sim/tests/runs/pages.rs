@@ -1,9 +1,9 @@
 //! Tests that the HTML report explains a failure, is self-contained, and escapes the data that it shows.
 
 use gatehouse::planted::Bug;
-use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::history_file::load_history_from;
 use gatehouse_judge::verdict_of;
+use gatehouse_plans::plan::{Plan, scenarios};
 use gatehouse_sim::report::{RunPage, story};
 use gatehouse_sim::run::{RunOptions, run};
 use std::path::Path;

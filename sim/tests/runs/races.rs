@@ -3,8 +3,8 @@
 use crate::bugs::built;
 use crate::size::thorough;
 use gatehouse::planted::Bug;
-use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_plans::plan::scenarios::{self, Scenario};
 use gatehouse_sim::report::{RunPage, race};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::LazyLock;
@@ -128,7 +128,7 @@ fn race_of_a_providers_token_has_the_deletion_of_its_user() {
           { do = 'user-delete', user = 'alice' },
           { do = 'leases', session = 'alice' },
         ]";
-    let plan: gatehouse_clients::plan::Plan = toml::from_str(text).unwrap();
+    let plan: gatehouse_plans::plan::Plan = toml::from_str(text).unwrap();
     let run = run(&plan.into(), 1, &RunOptions::default());
     let lines = race(&run.history, &run.verdict);
     assert!(lines.concat().contains("user-delete alice"), "{lines:#?}");

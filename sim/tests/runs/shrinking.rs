@@ -64,7 +64,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     let [alice] = &plan.clients[..] else {
         panic!(
             "expected exactly one client: {}",
-            gatehouse_clients::plan::text(&plan)
+            gatehouse_plans::plan::text(&plan)
         );
     };
     let steps: Vec<String> = alice
@@ -79,7 +79,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     );
     assert!(plan.faults.is_empty());
     // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
-    let again: Plan = toml::from_str(&gatehouse_clients::plan::text(&plan)).unwrap();
+    let again: Plan = toml::from_str(&gatehouse_plans::plan::text(&plan)).unwrap();
     assert_eq!(again, plan);
     let again = gatehouse_sim::run::run(&Arc::new(again), run.seed, &RunOptions::default());
     assert_eq!(again.trace_hash, run.trace_hash);
@@ -235,7 +235,7 @@ fn minimiser_removes_single_settings_and_options_and_a_fault_that_only_hides_a_c
         if plan.bug.as_deref().and_then(crate::bugs::built).is_none() { continue; }
         let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
         let shrunk = shrink(&plan, first, &options, 1, &|| false).unwrap().plan;
-        let text = gatehouse_clients::plan::text(&shrunk);
+        let text = gatehouse_plans::plan::text(&shrunk);
         assert!(!needless.iter().any(|it| text.contains(it)), "{text}");
     }
 }

@@ -1,9 +1,9 @@
 //! Writes plans as a user would, without the generator's precautions, and tests that no verdict blames the correct server.
 
 use super::size::thorough;
-use gatehouse_clients::fuzz::etcd_only_parts;
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::fuzz::etcd_only_parts;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use gatehouse_sim::plan::{Plan, text};
 use gatehouse_sim::run::{RunOptions, run};
 use std::collections::BTreeMap;

@@ -222,7 +222,7 @@ const CRATES: [&str; 8] = [
     "src",
     "live/src",
     "sim/src",
-    "sim/clients/src",
+    "sim/plans/src",
     "sim/judge/src",
     "sim/madsim/src",
     "sim/check/src",

@@ -167,7 +167,7 @@ const SERVER: &ModuleLayerTable = &[
     ),
 ];
 
-/// Allowed dependencies between the modules of the crate in `sim/clients`. Both the simulator and the `gatehouse-live`
+/// Allowed dependencies between the modules of the crate in `sim/plans`. Both the simulator and the `gatehouse-live`
 /// program use that crate.
 const CLIENTS: &ModuleLayerTable = &[
     ("rng", &[]),
@@ -269,7 +269,7 @@ fn generic_checkers_know_nothing_of_gatehouse_histories() {
 #[test]
 fn faults_are_parsed_only_where_they_are_read() {
     let found = offenders(
-        &["sim/judge/src", "sim/src", "sim/clients/src", "live/src"],
+        &["sim/judge/src", "sim/src", "sim/plans/src", "live/src"],
         &["FaultEvent::parse"],
         &["sim/judge/src/record/fault/"],
     );
@@ -278,7 +278,7 @@ fn faults_are_parsed_only_where_they_are_read() {
 
 #[test]
 fn simulator_client_modules_import_only_their_allowed_dependencies() {
-    assert_layers("sim/clients/src", CLIENTS);
+    assert_layers("sim/plans/src", CLIENTS);
 }
 
 #[test]

@@ -310,7 +310,7 @@ fn simulator_output_does_not_use_debug_formatting() {
     let except = [
         "sim/judge/src/search/problem.rs",
         "sim/judge/src/search/order/mod.rs",
-        "sim/clients/src/calls/outcome.rs",
+        "sim/plans/src/calls/outcome.rs",
         "sim/src/support/captured_log.rs",
         "sim/src/sequences/checked.rs",
         "sim/madsim/src/client.rs",

@@ -2,8 +2,8 @@
 
 use super::ExitStatus;
 use crate::cli::output::RunSummary;
-use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::plural::counted;
 use gatehouse_sim::run_name::is_generated;
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The lines below the table of a batch: the parts of plans that tested nothing, and tolerated behaviour.
 
-use gatehouse_clients::plural::counted;
+use gatehouse_plans::plural::counted;
 use gatehouse_sim::run::{Caveats, FinishedRun};
 use gatehouse_sim::run_name::is_generated;
 use std::collections::BTreeMap;

@@ -132,7 +132,7 @@ pub(crate) fn execute(
     }
     let same = format!(
         "{}, each with the same trace hash in both processes",
-        gatehouse_clients::plural::counted(first.len() as u64, "run")
+        gatehouse_plans::plural::counted(first.len() as u64, "run")
     );
     if is_interrupted {
         return print_verdict(

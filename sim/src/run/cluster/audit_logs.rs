@@ -1,8 +1,8 @@
 //! Copies the members' audit logs from their simulated disks into the history, where the checker reads them.
 
 use super::SimulatedCluster;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_plans::plan::Plan;
 use std::time::Duration;
 
 /// Time to wait before the members' audit logs are read, in milliseconds. It lets the members write their last audit

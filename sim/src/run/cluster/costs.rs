@@ -3,8 +3,8 @@
 use super::MemberKind;
 use crate::run::recorder::HistoryRecorder;
 use gatehouse::platform::{limit_bandwidth, observe_apply_costs, set_row_costs};
-use gatehouse_clients::plan::Plan;
-use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_plans::plan::Plan;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use std::time::Duration;
 
 /// Makes the members as slow as the plan specifies. The plan can set the network bandwidth and the CPU time per

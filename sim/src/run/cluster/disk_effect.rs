@@ -2,8 +2,8 @@
 
 use super::member::latency_range;
 use gatehouse::platform::{DiskActivity, DiskOperation, SimDisk};
-use gatehouse_clients::plan::RandomRange;
 use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::plan::RandomRange;
 
 #[derive(Clone, Copy)]
 pub(crate) enum DiskEffect {

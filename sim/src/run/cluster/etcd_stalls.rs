@@ -5,10 +5,10 @@
 
 use crate::etcd::process::StallDecision;
 use crate::run::recorder::HistoryRecorder;
-use gatehouse_clients::labels::PlanStepProgressByLabel;
-use gatehouse_clients::plan::{InjectedStall, Plan, Stall};
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{FaultEvent, StallFault};
+use gatehouse_plans::labels::PlanStepProgressByLabel;
+use gatehouse_plans::plan::{InjectedStall, Plan, Stall};
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 //! delivers data at most once and in order.
 
 use gatehouse::message_hooks::MessageDeliveryDecision;
-use gatehouse_clients::plan::MessageFaultRates;
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::plan::MessageFaultRates;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -3,8 +3,8 @@
 use super::member::latency_range;
 use crate::run::recorder::LinkOrMemberOutage;
 use gatehouse::platform::links::LinkFault;
-use gatehouse_clients::plan::{LinkDirection, RandomRange};
 use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::plan::{LinkDirection, RandomRange};
 use madsim::task::NodeId;
 
 #[derive(Clone)]

@@ -7,8 +7,8 @@ use crate::support::jwt_key::{
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::Jwt;
-use gatehouse_clients::plan::{ExternalJwt, JwtConfig};
 use gatehouse_judge::record::{AuthStatus, IssuedJwt};
+use gatehouse_plans::plan::{ExternalJwt, JwtConfig};
 use madsim::time::TimeHandle;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

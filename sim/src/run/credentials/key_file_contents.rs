@@ -2,7 +2,7 @@
 
 use super::provider::{IdentityProvider, unusable_entry};
 use crate::support::jwt_key::{FormatChooser, JwtKey, PROVIDER_KEY, SHORT_RSA_KEY, UNTRUSTED_KEY};
-use gatehouse_clients::plan::JwtConfig;
+use gatehouse_plans::plan::JwtConfig;
 use serde_json::json;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use crate::support::jwt_key::{
     FormatChooser, JwtKey, PROVIDER_KEY, UNTRUSTED_KEY, UNUSABLE_KEY, encode_jwt, sign_with_secret,
 };
 use gatehouse::credential::jwt::JwtClaimRequirements;
-use gatehouse_clients::plan::{ExternalJwt, FaultKind, KEY_ROTATIONS_MAX, Plan, ProviderTokenFlaw};
+use gatehouse_plans::plan::{ExternalJwt, FaultKind, KEY_ROTATIONS_MAX, Plan, ProviderTokenFlaw};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 

@@ -6,11 +6,9 @@ use crate::run::cluster::{
 use crate::run::context::RunContext;
 use futures_util::future::join_all;
 use gatehouse::platform;
-use gatehouse_clients::plan::{
-    DiskOperation, FaultKind, LinkDirection, MemberSelector, RandomRange,
-};
-use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::FaultEvent;
+use gatehouse_plans::plan::{DiskOperation, FaultKind, LinkDirection, MemberSelector, RandomRange};
+use gatehouse_plans::rng::Rng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -2,12 +2,12 @@
 
 use crate::run::context::RunContext;
 use crate::run::credentials::MemberJwtKeyIds;
-use gatehouse_clients::calls::fetch_metrics;
-use gatehouse_clients::environment::ClientEnvironment as _;
-use gatehouse_clients::plan::{JwtKeyRotationSchedule, RandomRange};
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::AnnotationKind;
 use gatehouse_madsim::MachineRunState;
+use gatehouse_plans::calls::fetch_metrics;
+use gatehouse_plans::environment::ClientEnvironment as _;
+use gatehouse_plans::plan::{JwtKeyRotationSchedule, RandomRange};
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;

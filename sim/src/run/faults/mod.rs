@@ -8,8 +8,8 @@ pub(super) mod stalls;
 
 use crate::run::context::RunContext;
 use crate::run::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{Fault, Plan, RandomRange};
-use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_plans::plan::{Fault, Plan, RandomRange};
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use injection::Injection;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

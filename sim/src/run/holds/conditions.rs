@@ -10,8 +10,8 @@
 //! | `a`, `A` | at the publication at the call's member |
 //! | `r`, `R` | at the response. A read already waits in its window, where a bug could mix two views |
 
-use gatehouse_clients::plan::{Dependency, HeldAt, Plan, Race, RaceEvent, RaceOrder};
 use gatehouse_judge::record::{CallStage, Op};
+use gatehouse_plans::plan::{Dependency, HeldAt, Plan, Race, RaceEvent, RaceOrder};
 
 /// A place at which a step can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

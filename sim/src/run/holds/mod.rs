@@ -15,17 +15,17 @@ use gatehouse::hold::{HoldPoint, set_hold_fn};
 use gatehouse::observer::ObservedEvent;
 use gatehouse::platform::{WatchChannelSender, watched};
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_clients::environment::ClientHolds;
-use gatehouse_clients::plan::{HeldAt, LabelledStep, MemberSelector, Plan, PlanStep, TIMEOUT_MS};
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::calls::planned_name;
 use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind, Op};
+use gatehouse_plans::environment::ClientHolds;
+use gatehouse_plans::plan::{HeldAt, LabelledStep, MemberSelector, Plan, PlanStep, TIMEOUT_MS};
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use progress::{Progress, StepProgress};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// Picks a member like [`ClientEnvironment::choose`](gatehouse_clients::environment::ClientEnvironment::choose).
+/// Picks a member like [`ClientEnvironment::choose`](gatehouse_plans::environment::ClientEnvironment::choose).
 type ChooseFn = Box<dyn Fn(&MemberSelector, &mut usize, &mut Rng) -> u64 + Send + Sync>;
 
 pub(crate) struct Holds {

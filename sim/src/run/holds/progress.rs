@@ -1,8 +1,8 @@
 //! Tracks how far the steps that holds name have come.
 
 use super::conditions::Milestone;
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::CallStage;
+use gatehouse_plans::plan::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;

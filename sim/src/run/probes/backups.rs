@@ -10,7 +10,7 @@ use gatehouse::node::{RestoredMemberConfig, back_up};
 use gatehouse::platform::Disk;
 use gatehouse::state::{KvRecord, PersistedStateRecords, State};
 use gatehouse::storage::BackupFile;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 

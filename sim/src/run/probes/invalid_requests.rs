@@ -2,7 +2,7 @@
 
 use super::session::{RawRequest, RootSession};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use pb::request_op::Request as TxnOp;
 
 const REQUESTS: usize = 16;

@@ -6,9 +6,9 @@
 use super::liveness::LivenessCheckTimeouts;
 use crate::run::context::RunContext;
 use gatehouse::config::Version;
-use gatehouse_clients::calls::fetch_metrics;
-use gatehouse_clients::environment::ClientEnvironment as _;
 use gatehouse_judge::record::{Event, HealthProbe, HistoryEventKind, Op, Outcome, Reply};
+use gatehouse_plans::calls::fetch_metrics;
+use gatehouse_plans::environment::ClientEnvironment as _;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -15,10 +15,10 @@ pub(super) mod server_log;
 mod session;
 
 use super::context::RunContext;
-use gatehouse_clients::plan::ExtraCheck;
-use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::ExtraCheck;
+use gatehouse_plans::rng::{Rng, RngPurpose};
 use session::RootSession;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! Classifies a cluster that did not serve requests although no fault was active.
 
 use crate::run::context::RunContext;
-use gatehouse_clients::plan::FaultKind;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::FaultKind;
 
 pub(crate) fn finding(context: &RunContext, sentence: String) -> Verdict {
     let plan = &context.plan;

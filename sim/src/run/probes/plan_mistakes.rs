@@ -2,12 +2,12 @@
 //! checker reports a violation, which takes precedence.
 
 use crate::run::context::RunContext;
-use gatehouse_clients::calls::{CallParams, RecordingClient};
-use gatehouse_clients::plan::{Plan, SimpleTokenConfig};
-use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{HistoryEventKind, Op};
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::calls::{CallParams, RecordingClient};
+use gatehouse_plans::plan::{Plan, SimpleTokenConfig};
+use gatehouse_plans::token::ClientToken;
 use std::time::Duration;
 
 pub(super) const NO_SPACE: &str = "database space exceeded";

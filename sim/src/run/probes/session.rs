@@ -5,7 +5,7 @@ use crate::run::context::RunContext;
 use crate::support::session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::Channel;
-use gatehouse_clients::environment::ClientEnvironment as _;
+use gatehouse_plans::environment::ClientEnvironment as _;
 use pb::cluster_client::ClusterClient;
 use pb::request_op::Request as TxnOp;
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 
 use crate::etcd::process::RaftStatus;
 use gatehouse::state::{MemberOp, Op, State};
-use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_madsim::PEER_PORT;
+use gatehouse_plans::plan::MEMBERS_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn peer_url(machine: u64) -> String {

@@ -4,9 +4,9 @@ use super::notes::{InjectedDelay, Obstacle};
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
 use crate::run::window::Window;
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_clients::environment::FinishedStep;
-use gatehouse_clients::plan::{InjectedStall, RaceOrder, RunVariation, ScheduledCrash};
 use gatehouse_judge::record::{Annotation, AnnotationKind};
+use gatehouse_plans::environment::FinishedStep;
+use gatehouse_plans::plan::{InjectedStall, RaceOrder, RunVariation, ScheduledCrash};
 use std::time::Duration;
 
 impl HistoryRecorder {

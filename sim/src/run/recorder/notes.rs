@@ -4,9 +4,9 @@
 
 use super::call_ids::CallIds;
 use gatehouse::state::State;
-use gatehouse_clients::environment::FinishedStep;
+use gatehouse_plans::environment::FinishedStep;
 
-use gatehouse_clients::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
+use gatehouse_plans::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
 
 use crate::run::denial_evidence::DenialEvidence;
 use gatehouse_judge::live::ToleratedServerBehaviour;
@@ -40,7 +40,7 @@ pub struct RunDiagnostics {
     /// The caller's answer, if the run proves a cell of the matrix.
     pub cell_answer: Option<CellAnswer>,
     /// The answer to each call of that cell, with the cell that is named after the call.
-    pub cell_answers: Vec<(gatehouse_clients::matrix::Cell, CellAnswer)>,
+    pub cell_answers: Vec<(gatehouse_plans::matrix::Cell, CellAnswer)>,
     pub(crate) call_ids: CallIds,
     /// The first reason why a condition of the run's order was given up.
     pub(crate) obstacle: Option<Obstacle>,
@@ -194,7 +194,7 @@ impl RunDiagnosticsCollector {
             madsim::rand::random::<u64>();
         }
         let key = madsim::rand::random();
-        gatehouse_clients::rng::rekey_generators(key);
+        gatehouse_plans::rng::rekey_generators(key);
         gatehouse::platform::rekey_generators(key);
         self.notes.variation.branches.push(branch);
     }

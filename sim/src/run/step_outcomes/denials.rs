@@ -4,10 +4,10 @@
 use super::outcome::StepOutcome;
 use super::removals::{FirstRemovals, is_removal};
 use crate::run::denial_evidence::DenialEvidence;
-use gatehouse_clients::plan::ExpectedOutcome::{self, Denied, Refused};
-use gatehouse_clients::plan::Plan;
 use gatehouse_judge::operations::needed_access;
 use gatehouse_judge::record::Op;
+use gatehouse_plans::plan::ExpectedOutcome::{self, Denied, Refused};
+use gatehouse_plans::plan::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn evidence(plan: &Plan, steps: &[StepOutcome<'_>]) -> DenialEvidence {

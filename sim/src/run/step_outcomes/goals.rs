@@ -4,10 +4,10 @@
 use super::outcome::StepOutcome;
 use super::removals::{FirstRemovals, is_removal};
 use crate::run::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, RunExpectations};
 use gatehouse_judge::Refusal;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep, RunExpectations};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Notes the answers to the racing steps, and the goals that `steps` have missed apart from their `expect`.

@@ -12,10 +12,10 @@ pub(super) use removals::is_removal;
 
 use super::RunOptions;
 use super::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep};
 use outcome::{StepOutcome, outcomes};
 use std::collections::BTreeSet;
 

@@ -1,12 +1,12 @@
 //! A step of a client together with the outcome of its call.
 
 use crate::run::recorder::RunDiagnostics;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep, TIMEOUT_MS};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::{Refusal, calls, words};
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep, TIMEOUT_MS};
 
 pub(super) struct StepOutcome<'r> {
     pub(super) step: &'r PlanStep,

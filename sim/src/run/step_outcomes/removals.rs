@@ -1,8 +1,8 @@
 //! Finds the first change of a run that may have ended each client's access, and so explains later denials.
 
 use super::outcome::StepOutcome;
-use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep};
 use gatehouse_judge::record::{Op, V2Ask};
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep};
 use std::collections::BTreeMap;
 
 /// The number of that call for each client of the plan.

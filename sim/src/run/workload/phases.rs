@@ -4,7 +4,7 @@ use crate::run::cluster::EtcdMembers;
 use crate::run::delay_windows::InjectedDelayTracker;
 use crate::run::recorder::HistoryRecorder;
 use crate::support::captured_log::CapturedLog;
-use gatehouse_clients::plan::Plan;
+use gatehouse_plans::plan::Plan;
 use std::sync::Arc;
 
 /// The parts of a run that exist before its cluster does.

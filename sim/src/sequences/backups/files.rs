@@ -7,7 +7,7 @@ use crate::sequences::random::between;
 use gatehouse::bolt::{PageWriter, TreeBuilder};
 use gatehouse::pb::{authpb, leasepb::Lease, mvccpb::KeyValue};
 use gatehouse::state::PermissionKind;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use prost::Message as _;
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use super::store_edits::hide_origin;
 use crate::support::backup_file::{remarks_and_status, restored_state};
 use files::{Backup, ROLE, etcd_file, random_etcd_backup, random_legacy_backup, random_model};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 

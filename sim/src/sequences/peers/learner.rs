@@ -13,7 +13,7 @@ use gatehouse::pb::gatehousepb::{
     self as pb, SnapshotPart, SnapshotProgress, peer_client::PeerClient,
 };
 use gatehouse::platform::Channel;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{mpsc, oneshot};

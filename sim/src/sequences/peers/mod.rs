@@ -14,7 +14,7 @@ use crate::support::session::Session;
 use gatehouse::config::Version;
 use gatehouse::pb::gatehousepb::{self as pb, peer_client::PeerClient};
 use gatehouse::platform::Channel;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
 use scripted_peer::{ScriptedPeer, insert, url};

@@ -8,7 +8,7 @@ use crate::sequences::key_model::KeyModel;
 use crate::sequences::keys::add_revisions;
 use crate::sequences::random::between;
 use gatehouse::pb::gatehousepb::{self as pb, SnapshotProgress};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use raft::eraftpb::{Message, MessageType};
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use super::RestartSequence;
 use crate::sequences::checked::{Checked, expect, expect_errors};
 use crate::sequences::cluster::set_latency;
 use futures_util::future::{join4, try_join_all};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

@@ -7,7 +7,7 @@ use crate::sequences::cluster::set_latency;
 use crate::support::session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::gatehousepb::{DigestRequest, peer_client::PeerClient};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use madsim::net::NetSim;
 use prost::Message;
 use std::time::Duration;

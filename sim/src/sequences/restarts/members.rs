@@ -7,7 +7,7 @@ use crate::sequences::cluster::{address, set_latency};
 use crate::sequences::health::Condition;
 use crate::support::session::Session;
 use gatehouse::message_hooks;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use std::time::Duration;
 use tokio::time::sleep;
 

@@ -17,7 +17,7 @@ use gatehouse::config::STALENESS_OFF;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use sent_messages::SentMessages;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

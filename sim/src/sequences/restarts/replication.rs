@@ -4,7 +4,7 @@ use super::RestartSequence;
 use crate::sequences::checked::{Checked, dump, expect, expect_errors};
 use crate::sequences::cluster::set_latency;
 use gatehouse::message_hooks::{self, MessageDeliveryDecision};
-use gatehouse_clients::rng::Rng;
+use gatehouse_plans::rng::Rng;
 use madsim::net::NetSim;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -18,12 +18,12 @@ use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use cache::FindingCache;
-use gatehouse_clients::plan::{InjectedStall, RandomRange, Stall};
-use gatehouse_clients::plural::counted;
-use gatehouse_clients::reduce::simplification::with_named_stalls;
 use gatehouse_judge::live::covers;
 use gatehouse_judge::live::{PLAN, STUCK};
 use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_plans::plan::{InjectedStall, RandomRange, Stall};
+use gatehouse_plans::plural::counted;
+use gatehouse_plans::reduce::simplification::with_named_stalls;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
 use gatehouse_sim::plan::{self, Plan};

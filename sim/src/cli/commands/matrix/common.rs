@@ -1,6 +1,6 @@
 //! Describes what the failing cells of the matrix have in common.
 
-use gatehouse_clients::matrix::{self, AXES, CHANGES, Cell};
+use gatehouse_plans::matrix::{self, AXES, CHANGES, Cell};
 
 /// Most values of one axis that are listed.
 const VALUES_MAX: usize = 6;

@@ -2,7 +2,7 @@
 
 use super::results::{Results, word};
 use gatehouse_check::static_page;
-use gatehouse_clients::matrix;
+use gatehouse_plans::matrix;
 use serde_json::json;
 
 /// Returns the page, with `verdict` as its heading.

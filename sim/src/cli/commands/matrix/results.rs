@@ -3,9 +3,9 @@
 use super::common;
 use crate::cli::commands::ExitStatus;
 use crate::cli::commands::run::verdict_word;
-use gatehouse_clients::matrix::Cell;
-use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_plans::matrix::Cell;
+use gatehouse_plans::plural::counted;
 use gatehouse_sim::run::{CellAnswer, FinishedRun};
 
 pub(super) struct CellResult {

@@ -4,7 +4,7 @@ use crate::support::session::{Session, put, watch};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_clients::plan::GreedyKind;
+use gatehouse_plans::plan::GreedyKind;
 use http_body_util::StreamBody;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;

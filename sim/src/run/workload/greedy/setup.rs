@@ -2,7 +2,7 @@
 
 use crate::support::session::{Session, put};
 use gatehouse::pb::{authpb, etcdserverpb as pb};
-use gatehouse_clients::plan::{GreedyKind, GreedySpec};
+use gatehouse_plans::plan::{GreedyKind, GreedySpec};
 use pb::auth_client::AuthClient;
 use tonic::Status;
 

@@ -4,7 +4,7 @@ use super::context::{CALL_TIMEOUT, MirrorContext, RETRY_PAUSE, now};
 use crate::support::session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::with_deadline;
-use gatehouse_clients::plan::MirrorSide;
+use gatehouse_plans::plan::MirrorSide;
 use pb::auth_client::AuthClient;
 use std::sync::Arc;
 use std::time::Duration;

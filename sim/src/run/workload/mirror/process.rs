@@ -7,10 +7,10 @@ use bytes::Bytes;
 use gatehouse::mirror::{
     Mirror, MirrorConnectionSettings, MirrorCredentials, MirrorPhase, MirrorReport, MirrorSettings,
 };
-use gatehouse_clients::plan::MirrorSide;
 use gatehouse_judge::record::FaultEvent;
 use gatehouse_judge::record::workload::ZeroLagReport;
 use gatehouse_judge::workloads::mirror_evidence::{POSITION_KEY, PREFIX};
+use gatehouse_plans::plan::MirrorSide;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use std::sync::Arc;

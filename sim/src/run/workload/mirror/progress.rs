@@ -2,8 +2,8 @@
 
 use super::context::{MirrorContext, now};
 use gatehouse::mirror::MirrorPhase;
-use gatehouse_clients::plan::MirrorSpec;
 use gatehouse_judge::workloads::GAP_MAX;
+use gatehouse_plans::plan::MirrorSpec;
 use std::ops::Range;
 use std::time::Duration;
 

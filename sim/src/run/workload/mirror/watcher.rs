@@ -3,9 +3,9 @@
 use super::context::{MirrorContext, RETRY_PAUSE};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use gatehouse::platform::Channel;
-use gatehouse_clients::plan::MirrorSide;
 use gatehouse_judge::record::workload::KeyEvent;
 use gatehouse_judge::record::workload::describe;
+use gatehouse_plans::plan::MirrorSide;
 use pb::watch_client::WatchClient;
 use std::sync::Arc;
 use tokio::time::sleep;
