@@ -13,7 +13,7 @@ const COMMON_SOURCES: [&str; 4] = [
     ".cargo/config.toml",
     "Cargo.lock",
     "Cargo.toml",
-    "packages/commit",
+    "build-support/commit",
 ];
 
 /// Sets `GATEHOUSE_VERSION`, such as `0.6.0 (1a2b3c4d)`, and also `GATEHOUSE_COMMIT` if the commit is known.
@@ -73,7 +73,7 @@ fn rerun_if_changed(root: &str, path: &str) {
 fn git(root: &str, arguments: &[&str]) -> Option<String> {
     // In a source copy without its own repository, git would report on an enclosing one. In a vendored package,
     // `root` can be another project.
-    if ![".git", "packages/commit"]
+    if ![".git", "build-support/commit"]
         .iter()
         .all(|name| Path::new(root).join(name).exists())
     {
@@ -101,7 +101,12 @@ mod tests {
     fn commit_is_dirty_only_if_the_programs_own_sources_have_changed() {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path().to_str().unwrap();
-        for path in [".git", "packages/commit", "a", "copy/packages/commit"] {
+        for path in [
+            ".git",
+            "build-support/commit",
+            "a",
+            "copy/build-support/commit",
+        ] {
             fs::create_dir_all(format!("{root}/{path}")).unwrap();
         }
         let run = |line: &str| git(root, &Vec::from_iter(line.split(' '))).unwrap();
