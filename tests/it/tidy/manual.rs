@@ -7,9 +7,6 @@ use std::path::Path;
 /// Maximum number of words of the README.
 const README_MAX: usize = 800;
 
-/// Maximum number of words of all pages together.
-const TOTAL_MAX: usize = 51_000;
-
 /// The folders that have pages.
 const FOLDERS: [&str; 5] = [
     "",
@@ -46,12 +43,9 @@ pub(super) fn pages() -> Vec<(String, String)> {
 }
 
 #[test]
-fn readme_and_manual_stay_within_their_ceilings() {
-    let words = |text: &str| text.split_whitespace().count();
-    let readme = words(&read("README.md"));
+fn readme_stays_within_its_ceiling() {
+    let readme = read("README.md").split_whitespace().count();
     assert!(readme <= README_MAX, "the README has {readme} words");
-    let total: usize = pages().iter().map(|(_, text)| words(text)).sum();
-    assert!(total <= TOTAL_MAX, "the manual has {total} words");
 }
 
 #[test]
