@@ -8,7 +8,7 @@ use crate::revisions::ClusterToPlanRevisionMap;
 use futures_util::FutureExt as _;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::live::RuleSet;
+use gatehouse_judge::black_box::RuleSet;
 use pb::auth_client::AuthClient;
 use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;

@@ -8,7 +8,7 @@ use crate::members::{AdminClient, MemberEndpoint};
 use crate::namespace::ROOT;
 use clap::{Parser, ValueEnum};
 use gatehouse::platform::{ClientTls, TlsFiles, TlsVersionsAndCipherSuites, address_in};
-use gatehouse_judge::live::RuleSet;
+use gatehouse_judge::black_box::RuleSet;
 use gatehouse_plans::plan::MEMBERS_MAX;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use crate::runner::{PlanResult, PlanRunner};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::random_u64;
 
-use gatehouse_judge::live::{RuleSet, crash_finding};
+use gatehouse_judge::black_box::{RuleSet, crash_finding};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_plans::fuzz::SharedOrDisposableCluster;
 use gatehouse_plans::plan::Plan;

@@ -110,7 +110,7 @@ mod tests {
             events: events.collect(),
         };
         history.finish(Verdict::violation("P9", describe("b", &history.events).0));
-        history.header.rules = Some(gatehouse_judge::live::RuleSet::Etcd);
+        history.header.rules = Some(gatehouse_judge::black_box::RuleSet::Etcd);
         let verdict = gatehouse_judge::verdict_of(&history);
         let details = VerdictSummary::new(&verdict, &history).details;
         assert_eq!(

@@ -11,7 +11,7 @@ use crate::namespace::PlanNamespace;
 use crate::restarts;
 use crate::revisions::ClusterToPlanRevisionMap;
 use crate::site::{ClusterStateBeforePlan, LiveClusterEnvironment};
-use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
+use gatehouse_judge::black_box::{RuleSet, ToleratedServerBehaviour};
 use gatehouse_judge::record::{Event, Header, History, Op};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Diagnosis, Effort, judge};

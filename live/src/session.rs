@@ -10,7 +10,7 @@ use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::reproduction::{self, FailedPlan};
 use crate::results::AccumulatedPlanResults;
 use crate::runner::{PlanRunner, operations};
-use gatehouse_judge::live::RuleSet;
+use gatehouse_judge::black_box::RuleSet;
 use gatehouse_judge::record::{Op, PasswordForm};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::fuzz::{

@@ -6,7 +6,7 @@
 mod bugs;
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::live::RuleSet;
+use gatehouse_judge::black_box::RuleSet;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, SimulatedEtcd};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Diagnosis, Effort, judge};

@@ -21,7 +21,7 @@ pub enum Effort {
 ///
 /// The method depends on the kind of history:
 ///
-/// - A history of etcd or of a real cluster names a rule set in its header. [`live`](crate::live) lists its checks.
+/// - A history of etcd or of a real cluster names a rule set in its header. [`black_box`](crate::black_box) lists its checks.
 /// - A history with only client events is checked by a [search](crate::search) for a linearization.
 /// - A history that also has the members' own events is checked by comparing the clients' calls with those events. The
 ///   search is then used only to explain violations, and to double-check a sample of the histories that pass.

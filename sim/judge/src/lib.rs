@@ -73,9 +73,9 @@ pub mod objects;
 mod model;
 
 // The checker. `judgement` chooses one of the `passes`, whose `rules` query the `facts` and add findings to a `report`.
+pub mod black_box;
 mod facts;
 mod judgement;
-pub mod live;
 mod passes;
 mod report;
 mod rules;

@@ -33,7 +33,7 @@ pub struct Verdict {
     #[serde(skip)]
     pub observation: String,
     /// Identifier by which the same failure is recognised in another run, together with its kind and property. On etcd and
-    /// real clusters it names a [cause](crate::live#signatures), such as `txn/nested`.
+    /// real clusters it names a [cause](crate::black_box#signatures), such as `txn/nested`.
     #[serde(skip)]
     pub signature: String,
     /// Description of that cause. It is the same for all findings with this signature.

@@ -2,8 +2,8 @@
 
 use super::build::{EtcdBinary, build, release_of};
 use super::error::EtcdBuildError;
-use gatehouse_judge::live::{CRASH, STUCK};
-use gatehouse_judge::live::{covers, is_known_signature};
+use gatehouse_judge::black_box::{CRASH, STUCK};
+use gatehouse_judge::black_box::{covers, is_known_signature};
 use gatehouse_judge::record::{RuleSet, SimulatedEtcd};
 use gatehouse_plans::plan::EtcdLimit;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use super::finished::FinishedRun;
 use gatehouse_judge::abbreviate::one_line;
-use gatehouse_judge::live::ToleratedServerBehaviour;
+use gatehouse_judge::black_box::ToleratedServerBehaviour;
 use std::collections::BTreeMap;
 
 /// The limits of what the runs of one plan have shown.

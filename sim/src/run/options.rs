@@ -3,8 +3,8 @@
 use crate::etcd::Etcd;
 use gatehouse::observer::Observer;
 use gatehouse::planted::Bug;
-use gatehouse_judge::live::PLAN;
-use gatehouse_judge::live::covers;
+use gatehouse_judge::black_box::PLAN;
+use gatehouse_judge::black_box::covers;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;

@@ -72,7 +72,7 @@ const JUDGE: &ModuleLayerTable = &[
         ],
     ),
     ("judgement", &["passes", "record", "report", "verdict"]),
-    ("live", &["record", "report"]),
+    ("black_box", &["record", "report"]),
     ("marks", &["facts", "model", "record", "text"]),
 ];
 

@@ -3,7 +3,7 @@
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped, run_name};
 use crate::{CheckError, ExitStatus, delay_text, delays};
-use gatehouse_judge::live::RuleSet;
+use gatehouse_judge::black_box::RuleSet;
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;

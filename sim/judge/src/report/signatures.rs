@@ -164,7 +164,7 @@ const CONTEXTS: Position = optional(&[
     ("during-alarm", "an alarm was active when the call had to be denied"),
 ]);
 
-/// Returns whether `name` is spelt like a signature of [`live`](crate::live), or like a prefix that [`covers`] one.
+/// Returns whether `name` is spelt like a signature of [`black_box`](crate::black_box), or like a prefix that [`covers`] one.
 pub fn is_known_signature(name: &str) -> bool {
     let mut signatures = ALL.iter().map(|cause| cause.signature);
     signatures.any(|signature| covers(name, signature) || details_in(name, signature).is_some())

@@ -2,7 +2,7 @@
 //! the conditions of its run.
 
 use super::conditions::{RunCondition, RunConditions};
-use gatehouse_judge::live::{CRASH, PLAN, STUCK};
+use gatehouse_judge::black_box::{CRASH, PLAN, STUCK};
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -285,7 +285,7 @@ fn parse_release(version: &str) -> Option<[u64; 3]> {
 mod tests {
     use super::TriageStatus::{Known, NotKnown, PossibleRegression, Unconfirmed};
     use super::*;
-    use gatehouse_judge::live::{covers, is_known_signature};
+    use gatehouse_judge::black_box::{covers, is_known_signature};
 
     #[test]
     fn finding_is_known_only_on_releases_that_have_the_published_bug() {

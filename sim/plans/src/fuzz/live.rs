@@ -32,7 +32,7 @@ pub enum SharedOrDisposableCluster {
 ///
 /// Watches and lease, lock, election and maintenance calls are kept if both of these hold:
 ///
-/// - [`gatehouse_judge::live`] can verify them;
+/// - [`gatehouse_judge::black_box`] can verify them;
 /// - they are safe on the kind of cluster, shared or disposable, that `cluster_use` names.
 ///
 /// The stricter function [`for_real_members`] always removes these calls.

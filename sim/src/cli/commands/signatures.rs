@@ -4,7 +4,7 @@ use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
-use gatehouse_judge::live::explain_signatures;
+use gatehouse_judge::black_box::explain_signatures;
 use std::io::Write;
 
 /// Width of the column of names, in characters. The longest signature fits.

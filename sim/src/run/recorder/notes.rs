@@ -9,7 +9,7 @@ use gatehouse_plans::environment::FinishedStep;
 use gatehouse_plans::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
 
 use crate::run::denial_evidence::DenialEvidence;
-use gatehouse_judge::live::ToleratedServerBehaviour;
+use gatehouse_judge::black_box::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
 use madsim::time::TimeHandle;

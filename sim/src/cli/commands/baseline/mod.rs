@@ -18,8 +18,8 @@ use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use cache::FindingCache;
-use gatehouse_judge::live::covers;
-use gatehouse_judge::live::{PLAN, STUCK};
+use gatehouse_judge::black_box::covers;
+use gatehouse_judge::black_box::{PLAN, STUCK};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_plans::plan::{InjectedStall, RandomRange, Stall};
 use gatehouse_plans::plural::counted;

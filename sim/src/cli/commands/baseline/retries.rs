@@ -2,8 +2,8 @@
 
 use crate::cli::commands::ExitStatus;
 use crate::cli::commands::reporter::RunReporter;
-use gatehouse_judge::live::covers;
-use gatehouse_judge::live::{CRASH, PLAN, STUCK};
+use gatehouse_judge::black_box::covers;
+use gatehouse_judge::black_box::{CRASH, PLAN, STUCK};
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_each};
 use std::io::Write;
 use std::ops::{ControlFlow, Range};

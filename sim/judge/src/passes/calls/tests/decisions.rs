@@ -4,7 +4,7 @@ use super::script::{
     ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, found, get, put, revoke_alices_role, txn,
     txn_reply, watch,
 };
-use crate::live::RuleSet;
+use crate::black_box::RuleSet;
 use crate::verdict::{VerdictKind, ViolationImpact};
 use serde_json::{Value, json};
 

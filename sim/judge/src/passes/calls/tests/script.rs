@@ -1,6 +1,6 @@
 //! Builds histories call by call. Requests and responses are written as in a history file.
 
-use crate::live::{RuleSet, ToleratedServerBehaviour};
+use crate::black_box::{RuleSet, ToleratedServerBehaviour};
 use crate::record::{Event, Header, History, HistoryEventKind, IssuedJwt, Outcome, SimulatedEtcd};
 use crate::report::summary::VerdictSummary;
 use crate::verdict::VerdictKind;

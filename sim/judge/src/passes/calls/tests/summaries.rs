@@ -1,7 +1,7 @@
 //! Tests the headlines and call lines with which findings are printed.
 
 use super::script::{ANONYMOUS, HistoryBuilder, found, get, put, txn, txn_reply};
-use crate::live::RuleSet;
+use crate::black_box::RuleSet;
 use crate::verdict::ViolationImpact;
 use serde_json::json;
 

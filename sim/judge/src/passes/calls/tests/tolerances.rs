@@ -5,7 +5,7 @@ use super::script::{
     ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, events, get, grant, put, revoke_alices_role,
     watch,
 };
-use crate::live::{RuleSet, ToleratedServerBehaviour};
+use crate::black_box::{RuleSet, ToleratedServerBehaviour};
 use crate::record::HistoryEventKind;
 use serde_json::json;
 
@@ -206,11 +206,11 @@ fn anonymous_empty_txn_directly_after_auth_enable_is_tolerated_only_for_etcd() {
         );
     let verdict = |rules| history.report(rules).verdict.kind;
     assert_eq!(
-        verdict(crate::live::RuleSet::Etcd),
+        verdict(crate::black_box::RuleSet::Etcd),
         crate::verdict::VerdictKind::Ok
     );
     assert_ne!(
-        verdict(crate::live::RuleSet::Gatehouse),
+        verdict(crate::black_box::RuleSet::Gatehouse),
         crate::verdict::VerdictKind::Ok
     );
 }

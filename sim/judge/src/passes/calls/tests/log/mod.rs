@@ -6,7 +6,7 @@ mod refusals;
 mod watches;
 
 use super::script::{ANONYMOUS, check, get, put};
-use crate::live::{RuleSet, is_known_signature};
+use crate::black_box::{RuleSet, is_known_signature};
 use crate::model::Refusal;
 use crate::record::operations::may_write;
 use crate::record::{

@@ -2,7 +2,7 @@
 
 use super::members::{add_learner, with_learner};
 use super::{Cluster, DENIED, INVALID_TOKEN, ROOT, check, get, put, value, with_lease};
-use crate::live::RuleSet;
+use crate::black_box::RuleSet;
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::{HistoryEventKind, Outcome};

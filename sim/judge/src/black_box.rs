@@ -75,7 +75,7 @@
 //! # Example
 //!
 //! ```
-//! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
+//! use gatehouse_judge::black_box::{RuleSet, ToleratedServerBehaviour};
 //! use gatehouse_judge::{Effort, judge};
 //! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, HistoryEventKind};
 //!
