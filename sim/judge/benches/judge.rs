@@ -1,7 +1,7 @@
 //! Measures the checker on a large history. The benchmark generates a million calls, checks them on one thread, writes
 //! them to a file and reads them back. It fails if a time or memory limit is exceeded.
 //!
-//! Run it with `cargo bench -p gatehouse-judge --bench judge`. To change the number of calls, pass it after `--`.
+//! Run it with `cargo bench -p gatehouse-judge --features synthetic --bench judge`. To change the number of calls, pass it after `--`.
 
 mod memory;
 

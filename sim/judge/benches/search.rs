@@ -2,13 +2,13 @@
 //! history has 2,000 calls from 16 clients, with up to a third of the responses lost. A history is either correct or
 //! contains one successful put that should have been denied.
 //!
-//! `cargo bench -p gatehouse-judge --bench search` prints verdicts, times and peak memory. It fails if a history stays
+//! `cargo bench -p gatehouse-judge --features synthetic --bench search` prints verdicts, times and peak memory. It fails if a history stays
 //! undecided or takes too long.
 
 mod memory;
 
-use gatehouse_judge::search::workload::{WorkloadParams, generate};
 use gatehouse_judge::search::{Budget, SearchOutcome, find_order};
+use gatehouse_judge::synthetic::workload::{WorkloadParams, generate};
 use memory::peak_kib;
 use std::error::Error;
 use std::process::ExitCode;

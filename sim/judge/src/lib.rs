@@ -84,10 +84,14 @@ mod rules;
 #[doc(hidden)]
 pub mod search;
 
-// Coverage points and generated histories.
+// Coverage points.
 #[doc(hidden)]
 pub mod marks;
+
+// Generated histories, for tests and benchmarks.
+#[cfg(any(test, feature = "synthetic"))]
 #[doc(hidden)]
+#[path = "../tests/synthetic/mod.rs"]
 pub mod synthetic;
 
 pub use judgement::{Effort, judge, verdict_of};

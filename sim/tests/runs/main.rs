@@ -494,3 +494,16 @@ fn early_internal_error_of_the_v2_api_is_no_timeout() {
     let verdict = gatehouse_judge::verdict_of(&history);
     assert_eq!(verdict.property.as_deref(), Some("P22"), "{verdict}");
 }
+
+#[test]
+fn delays_of_a_gatehouse_history_show_no_password() {
+    let plan = scenarios::named("login-vs-change-password").unwrap().plan;
+    let history = run(&plan, 1, &RunOptions::default()).history;
+    let changes = gatehouse_check::delays::measure(&history).changes;
+    let mut passwords = changes
+        .iter()
+        .filter_map(|it| it.change.split_once("password "))
+        .peekable();
+    assert!(passwords.peek().is_some());
+    assert!(passwords.all(|(_, rest)| rest.starts_with("(hidden)")));
+}

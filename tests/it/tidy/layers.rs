@@ -25,7 +25,6 @@ const JUDGE: &ModuleLayerTable = &[
         &["linearizability", "support", "text", "verdict"],
     ),
     ("model", &["record", "text"]),
-    ("synthetic", &["model", "record", "support", "text"]),
     (
         "search",
         &[
@@ -33,7 +32,6 @@ const JUDGE: &ModuleLayerTable = &[
             "model",
             "record",
             "support",
-            "synthetic",
             "text",
             "verdict",
         ],

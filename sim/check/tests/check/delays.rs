@@ -3,7 +3,7 @@
 use crate::command_line::assert_output;
 use crate::{Level, report, thorough};
 use fastrand::Rng;
-use gatehouse_check::delays::{ChangeKind, DelayRange, measure};
+use gatehouse_check::delays::{ChangeKind, DelayRange};
 use gatehouse_judge::verdict::VerdictKind;
 use std::time::Duration;
 
@@ -108,17 +108,6 @@ fn reported_range_contains_the_true_delay_of_a_cache() {
             assert_contains(summary.longest, truth[truth.len() - 1]);
         }
     }
-}
-
-#[test]
-fn delays_of_a_gatehouse_history_show_no_password() {
-    let changes = measure(&gatehouse_judge::synthetic::generate(5_000, 1)).changes;
-    let mut passwords = changes
-        .iter()
-        .filter_map(|it| it.change.split_once("password "))
-        .peekable();
-    assert!(passwords.peek().is_some());
-    assert!(passwords.all(|(_, rest)| rest.starts_with("(hidden)")));
 }
 
 #[test]

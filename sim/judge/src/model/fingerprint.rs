@@ -40,7 +40,7 @@ mod tests {
     use crate::text::Text;
 
     fn after(ops: &[Op]) -> ReferenceModel {
-        let mut model = ReferenceModel::new();
+        let mut model = ReferenceModel::default();
         for (index, op) in (1..).zip(ops) {
             model.perform(index, op);
         }

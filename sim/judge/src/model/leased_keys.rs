@@ -182,7 +182,7 @@ mod tests {
     /// Returns a reference model that has auth enabled. Alice may write the key range `[a, c)` and read the key `a`.
     /// Bob may write the key range `[b, d)`.
     fn model() -> ReferenceModel {
-        let mut model = ReferenceModel::new();
+        let mut model = ReferenceModel::default();
         let mut index = 0;
         let mut perform = |model: &mut ReferenceModel, op: &Op| {
             index += 1;

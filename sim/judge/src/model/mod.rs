@@ -86,10 +86,6 @@ pub(crate) struct ReferenceModel {
 }
 
 impl ReferenceModel {
-    pub(crate) fn new() -> Self {
-        ReferenceModel::default()
-    }
-
     /// Creates the reference model of a new cluster. `rules` sets the token TTL and the limits on the number of tokens.
     pub(crate) fn with_rules(rules: SimpleTokenSettings) -> Self {
         ReferenceModel {

@@ -135,7 +135,7 @@ mod tests {
     use crate::text::Text;
 
     fn model() -> ReferenceModel {
-        let mut model = ReferenceModel::new();
+        let mut model = ReferenceModel::default();
         let user = || Text::from("alice");
         let add = |password: &str| Op::UserAdd {
             user: user(),

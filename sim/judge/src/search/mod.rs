@@ -31,8 +31,6 @@ mod verdicts;
 #[cfg(test)]
 mod tests;
 
-pub mod workload;
-
 pub(crate) use calls::CallFactsFromOtherCheckers;
 pub use explain::NonLinearizabilityExplanation;
 pub(crate) use verdicts::{

@@ -21,6 +21,7 @@ impl Rng {
     }
 
     /// Returns a random number in `low..=high`.
+    #[cfg(any(test, feature = "synthetic"))]
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
@@ -31,11 +32,13 @@ impl Rng {
     }
 
     /// Returns true with a probability of `of_thousand` in 1000.
+    #[cfg(any(test, feature = "synthetic"))]
     pub(crate) fn chance_per_mille(&mut self, of_thousand: u64) -> bool {
         self.below(1000) < of_thousand
     }
 
     /// Returns a random element of `choices`, which must not be empty.
+    #[cfg(any(test, feature = "synthetic"))]
     pub(crate) fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
         let index = self.below(choices.len() as u64);
         choices[usize::try_from(index).unwrap_or(0)]

@@ -53,7 +53,7 @@ pub(super) fn has_order(history: &History) -> bool {
         }
     }
     let state = BruteForceState {
-        model: ReferenceModel::new(),
+        model: ReferenceModel::default(),
         issued: BTreeMap::new(),
         disables: 0,
     };

@@ -4,9 +4,9 @@ use super::super::{LinearizationResult, SearchOutcome, calls, find_order, solve}
 use super::agreement::AMPLE_BUDGET;
 use super::small_histories;
 use crate::record::{History, HistoryEventKind, Outcome};
-use crate::search::workload::{WorkloadParams, generate};
 use crate::support::random::Rng;
 use crate::support::random::thorough;
+use crate::synthetic::workload::{WorkloadParams, generate};
 use std::collections::BTreeSet;
 
 /// Returns a copy of `history` in which only the calls in `kept` have a response. The return events of all other calls

@@ -7,8 +7,8 @@ use super::super::problem::{CallOrderConstraints, InferredCallOutcomes, Lineariz
 use super::super::slice::CallsOnOneUserOrRole;
 use super::super::state::CallsToLinearize;
 use super::super::{SearchOutcome, calls, find_order};
-use crate::search::workload::{WorkloadParams, generate, generate_with_order};
 use crate::support::random::thorough;
+use crate::synthetic::workload::{WorkloadParams, generate, generate_with_order};
 
 const BUDGET: Budget = Budget {
     steps: 2_000_000,

@@ -31,7 +31,7 @@ struct SmallHistoryGenerator {
 pub(super) fn generate(seed: u64) -> History {
     let mut generator = SmallHistoryGenerator {
         rng: Rng(seed),
-        model: ReferenceModel::new(),
+        model: ReferenceModel::default(),
         index: 0,
         events: Vec::new(),
         calls: 0,

@@ -1,10 +1,10 @@
 //! Generates random histories of a correct fake cluster, for the tests and benchmarks of the search.
 //!
 //! Each call takes effect according to the model at one point between its request and its response, unless the response
-//! is lost. The histories contain only client observations. The generator is in [`crate::synthetic`].
+//! is lost. The histories contain only client observations.
 
+use super::{HistoryGeneratorOptions, generate_with};
 use crate::record::History;
-use crate::synthetic::{HistoryGeneratorOptions, generate_with};
 
 /// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]

@@ -6,7 +6,7 @@
 //! changes users, roles or permissions. Members lag each other by a few entries, a password change invalidates the
 //! user's tokens, and some responses are lost.
 //!
-//! [`crate::search::workload`] and the checker's tests run the same generator with other options:
+//! [`workload`] and the checker's tests run the same generator with other options:
 //! - [`options`] defines the options, and one preset for each use.
 //! - [`operations`] chooses operations, and [`client`] the credentials that they are sent with.
 //! - [`scheduler`] interleaves calls and faults in virtual time.
@@ -20,6 +20,7 @@ mod operations;
 mod options;
 mod recorder;
 mod scheduler;
+pub mod workload;
 
 #[cfg(test)]
 mod tests;

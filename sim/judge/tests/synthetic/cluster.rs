@@ -51,7 +51,7 @@ impl<'a> FakeCluster<'a> {
             recorder: SyntheticHistoryRecorder::new(options.is_client_only),
             model: options
                 .token_rules
-                .map_or_else(ReferenceModel::new, ReferenceModel::with_rules),
+                .map_or_else(ReferenceModel::default, ReferenceModel::with_rules),
             index: 0,
             accepts_next_put: false,
             log: VecDeque::new(),
