@@ -2,7 +2,7 @@
 //! --features criterion --bench permissions`. Fails if many ranges cost more than three times as much as few.
 
 use criterion::{BenchmarkId, Criterion};
-use gatehouse::state::{
+use gatehouse::internal::state::{
     Caller, CallerIdentity, Credential, KeyAndRangeEnd, Permission, PermissionKind,
     PersistedStateRecords, Range, State, StateMeta, UserRecord,
 };

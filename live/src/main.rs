@@ -41,7 +41,7 @@ fn main() -> ExitCode {
     gatehouse::platform::use_built_in_resolvers();
     #[cfg(feature = "manual")]
     if let Some(written) =
-        gatehouse::manual::generate_if_requested(<Args as clap::CommandFactory>::command())
+        gatehouse_args::manual::generate_if_requested(<Args as clap::CommandFactory>::command())
     {
         return written;
     }

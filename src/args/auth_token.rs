@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Value of the `--auth-token` flag. It selects the kind of token that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AuthTokenFlagValue {
+pub enum AuthTokenFlagValue {
     /// Simple tokens, as in etcd: random strings that every member can look up in the replicated state.
     Simple,
     /// Signed JSON Web Tokens.
@@ -20,7 +20,7 @@ pub(crate) enum AuthTokenFlagValue {
 
 /// Options of `--auth-token=jwt,…`: key files, signing method, token lifetime and rules for claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct JwtOptions(pub(super) Box<JwtSettings>);
+pub struct JwtOptions(pub(super) Box<JwtSettings>);
 
 impl FromStr for AuthTokenFlagValue {
     type Err = String;
@@ -127,7 +127,7 @@ impl JwtOptions {
     ///
     /// # Errors
     /// Returns a message that names the invalid file or option. The message never includes key material.
-    pub(crate) fn load(&self) -> Result<Jwt, String> {
+    pub fn load(&self) -> Result<Jwt, String> {
         Jwt::load(&self.0, DiskKeyFiles)
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 /// Error for a flag whose value is invalid or conflicts with another flag. It names the flag, the value and the reason.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid value '{value}' for '--{flag}': {reason}")]
-pub(crate) struct ArgsError {
+pub struct ArgsError {
     flag: &'static str,
     value: String,
     reason: String,
@@ -24,7 +24,7 @@ impl ArgsError {
         }
     }
     /// Returns the name of the invalid flag, without dashes.
-    pub(crate) fn flag(&self) -> &'static str {
+    pub fn flag(&self) -> &'static str {
         self.flag
     }
 }

@@ -51,7 +51,7 @@ pub(super) struct LogArgs {
 
 /// Minimum severity of the messages that are logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogLevel {
+pub enum LogLevel {
     Trace,
     Debug,
     #[value(alias = "notice")]
@@ -64,7 +64,7 @@ pub(crate) enum LogLevel {
 
 /// Format of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     /// Human-readable text.
     Console,
     /// One JSON object per line, with etcd's field names.
@@ -78,7 +78,7 @@ enum EtcdLoggingLibrary {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LogOutput {
+pub enum LogOutput {
     Stderr,
     Stdout,
     /// A file, to which lines are appended.
@@ -96,19 +96,19 @@ struct LogLevelForPackage {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct LogSettings {
+pub struct LogSettings {
     /// Minimum severity of the messages that are logged.
-    pub(crate) level: LogLevel,
+    pub level: LogLevel,
     /// Log levels that apply to individual modules. Each item pairs a prefix of a module path with a level. If several
     /// prefixes match a module, the longest one applies.
-    pub(crate) targets: Vec<(&'static str, LogLevel)>,
+    pub targets: Vec<(&'static str, LogLevel)>,
     /// Destinations of the log, without duplicates.
-    pub(crate) outputs: Vec<LogOutput>,
-    pub(crate) format: LogFormat,
+    pub outputs: Vec<LogOutput>,
+    pub format: LogFormat,
 }
 
 /// Prefix of the `tracing` target of every message that Gatehouse's own code logs.
-pub(crate) const SERVER_TARGET: &str = "gatehouse";
+pub const SERVER_TARGET: &str = "gatehouse";
 
 /// Maps each etcd package name that `--log-package-levels` accepts to the Gatehouse module that does the same job.
 const PACKAGES: [(&str, &str); 11] = [

@@ -1,8 +1,7 @@
 //! Finds the setting that a misspelt key or variable was meant to name.
 
 /// Names that an operator may give to the data directory.
-pub(crate) const DATA_DIR_NAMES: [&str; 4] =
-    ["data-dir", "data-directory", "data-path", "etcd-data-dir"];
+pub const DATA_DIR_NAMES: [&str; 4] = ["data-dir", "data-directory", "data-path", "etcd-data-dir"];
 
 /// Maximum number of typos (edit distance) with which a name still matches.
 const ERRORS_MAX: usize = 2;
@@ -10,7 +9,7 @@ const ERRORS_MAX: usize = 2;
 /// Returns the name in `known` that has the smallest edit distance to `key`, or `None` if no name is close enough. A name
 /// tolerates one typo for every `characters_per_error` of its characters. Separators are ignored, so that `certfile` and
 /// `cert_file` match `cert-file`.
-pub(crate) fn closest(
+pub fn closest(
     key: &str,
     known: impl Iterator<Item = &'static str>,
     characters_per_error: usize,

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 const SELF_SIGNED_YEARS_MAX: i64 = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum CertificateSource {
+pub enum CertificateSource {
     /// The certificate and key are read from files.
     Files(TlsFiles),
     /// The member generates a self-signed certificate.

@@ -5,7 +5,7 @@ use clap::CommandFactory as _;
 use clap::error::ErrorKind;
 use std::fmt;
 
-pub(crate) fn usage_error(text: impl fmt::Display) -> clap::Error {
+pub fn usage_error(text: impl fmt::Display) -> clap::Error {
     Args::command().error(ErrorKind::ValueValidation, text)
 }
 

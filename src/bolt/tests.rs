@@ -163,7 +163,7 @@ fn truncated_file_and_non_bbolt_file_give_different_errors() {
 /// that etcd appends to a snapshot.
 #[test]
 fn snapshots_written_by_etcd_are_readable() {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd");
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/it/testdata/etcd");
     for (version, buckets, rows) in [("3.4", 10, 20), ("3.6", 10, 23)] {
         let file = std::fs::read(format!("{directory}/{version}.db")).unwrap();
         let found = read(&file).unwrap();

@@ -14,7 +14,6 @@ const PROVIDER_CLOCK_SKEW_S: u64 = 60;
 
 /// Requirements for the claims of JWTs. The default value accepts tokens in etcd's own format, which have the claims
 /// `username` and `revision`.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JwtClaimRequirements {

@@ -1,17 +1,10 @@
 //! JSON Web Tokens (JWTs). Logins return tokens in the format of etcd's `server/auth/jwt.go`: user name, auth revision
 //! and expiry time. A member can also accept the tokens of an identity provider. The server stores nothing about JWTs.
 //! The `state` module decides whether a JWT is still valid for its user.
-//!
-//! Creating a `Jwt` installs a crypto provider for the crate `jsonwebtoken` in the process, unless there is one
-//! already. It signs and verifies, but has no JWK utilities. A program that needs those installs its own provider
-//! first.
 
-#[doc(hidden)]
 pub use super::claims::JwtClaimRequirements;
-#[doc(hidden)]
 pub use super::jwt_crypto::install_crypto_provider;
 pub use super::jwt_keys::JwtError;
-#[doc(hidden)]
 pub use super::key_reload::{JwtSettings, KeyFileReader};
 
 pub(crate) use super::claims::JwtClaims;

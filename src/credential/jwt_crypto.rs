@@ -28,7 +28,6 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 };
 
 /// Makes `ring` the crypto provider of the `jsonwebtoken` crate for this process, unless the process already has one.
-#[doc(hidden)]
 pub fn install_crypto_provider() {
     // All providers compute the same signatures, so a provider that is already installed can be kept.
     let _ = PROVIDER.install_default();

@@ -21,7 +21,6 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const UNCONFIRMED_POLLS_MAX: u32 = 4;
 
 /// The options of `--auth-token jwt,…`.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JwtSettings {
@@ -42,7 +41,6 @@ pub struct JwtSettings {
 }
 
 /// Source from which a member reads its JWT key files: the real file system, or a simulated one.
-#[doc(hidden)]
 pub trait KeyFileReader: Send + 'static {
     /// Returns the current contents of the file at `path`.
     ///

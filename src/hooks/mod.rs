@@ -4,17 +4,11 @@
 //! and all code uses those paths.
 
 #[cfg(simulated)]
-#[doc(hidden)]
 pub mod hold;
-#[doc(hidden)]
 pub mod message_hooks;
 #[cfg(any(simulated, feature = "real"))]
-#[doc(hidden)]
 pub mod mutant;
 pub mod observer;
-#[doc(hidden)]
 pub mod planted;
-#[doc(hidden)]
 pub mod preemption;
-#[doc(hidden)]
 pub mod window;

@@ -32,7 +32,6 @@ mod start;
 mod writers;
 
 pub use access::{AccessComparison, AccessVerdict};
-#[doc(hidden)]
 pub use pace::MEASUREMENT_AGE_MAX;
 pub use report::{MirrorPhase, MirrorProgress, MirrorReport};
 pub use settings::{

@@ -14,7 +14,6 @@ mod disk;
 mod hangup;
 mod key_file;
 #[cfg(simulated)]
-#[doc(hidden)]
 pub mod links;
 mod memory;
 mod net;
@@ -50,9 +49,8 @@ pub use time::Clock;
 #[cfg(simulated)]
 pub use time::SimClock;
 
-// Public only for the other crates of this repository (`CONTRIBUTING.md`).
+// `bin/lib.rs` does not export the following items, which are for the other crates of this repository.
 #[cfg(simulated)]
-#[doc(hidden)]
 pub use self::{
     cost::{
         limit_bandwidth, observe_apply_costs, scale_limits, set_read_cost, set_row_costs,
@@ -62,23 +60,15 @@ pub use self::{
     net::TlsPemData,
     seeded_rng::rekey_generators,
 };
-#[doc(hidden)]
 pub use address::{address_in, addresses_in, unix_socket_host, unix_socket_path};
-#[doc(hidden)]
 pub use blocking::blocking;
-#[doc(hidden)]
 pub use dedicated_thread::spawn_on_own_thread;
-#[doc(hidden)]
 pub use disk::{
     CommitRegisterSlot, DatabaseCommitCounterFileHandle, DiskFile, REGISTER_BYTES, REPLACE,
 };
-#[doc(hidden)]
 pub use disk::{STORE_FILE, is_store_file};
-#[doc(hidden)]
 pub use key_file::read_file_or_pipe;
-#[doc(hidden)]
 pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
-#[doc(hidden)]
 pub use net::{
     CommonName, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
     RedundantFlushSkippingStream, RequestRouter, ResponseBody, SHUTDOWN_GRACE, ServeOptions,
@@ -86,21 +76,13 @@ pub use net::{
     with_deadline,
 };
 #[cfg(not(simulated))]
-#[doc(hidden)]
 pub use process::ProcessUsage;
-#[doc(hidden)]
 pub use random::{random_bytes, random_u64, timing_bytes};
-#[doc(hidden)]
 pub use read_ahead::read_ahead;
-#[doc(hidden)]
 pub use resolvers::use_built_in_resolvers;
-#[doc(hidden)]
 pub use time::rfc3339;
-#[doc(hidden)]
 pub use traffic::TrafficCounters;
-#[doc(hidden)]
 pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
-#[doc(hidden)]
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
 pub(crate) use cost::{charge_apply, charge_reads, charge_rows, scaled, wait_for_reads};

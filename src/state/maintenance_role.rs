@@ -90,6 +90,7 @@ impl MaintenanceRoleSet {
         self.0 == 0
     }
 
+    /// Whether `role` is active.
     pub fn contains(self, role: MaintenanceRole) -> bool {
         self.0 & role.bit() != 0
     }

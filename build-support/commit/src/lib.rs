@@ -46,7 +46,7 @@ pub fn follow_head(root: &str) {
 fn commit(root: &str, packages: &[&str]) -> Option<String> {
     let commit = git(root, &["rev-parse", "--short", "HEAD"])?;
     let own = packages.iter().flat_map(|package| {
-        ["Cargo.toml", "build.rs", "src"].map(|name| format!("{package}/{name}"))
+        ["Cargo.toml", "build.rs", "bin", "src"].map(|name| format!("{package}/{name}"))
     });
     let sources = Vec::from_iter(own.chain(COMMON_SOURCES.map(str::to_owned)));
     let mut status = vec!["--no-optional-locks", "status", "--porcelain", "--"];

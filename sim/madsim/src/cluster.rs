@@ -3,9 +3,9 @@
 use crate::admin::hash;
 use crate::flags;
 use crate::settings::{client_url, settings};
-use gatehouse::MemberFlags;
 use gatehouse::config::Config;
 use gatehouse::state::{self, KeyAndRangeEnd, Op, PermissionKind, UserAdd};
+use gatehouse_args::MemberFlags;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! Applies the server's flags to simulated members.
 
 use crate::settings::{BCRYPT_COST, PASSWORD_WORKERS};
-use gatehouse::MemberFlags;
 use gatehouse::credential::jwt::Jwt;
+use gatehouse_args::MemberFlags;
 use std::time::Duration;
 
 /// Words that occur only in the names of flags for a member's identity, addresses, files, TLS and logs.

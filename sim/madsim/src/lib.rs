@@ -104,8 +104,9 @@ pub use cluster::{Access, Cluster};
 /// Generated gRPC clients and messages of etcd's services, for tests that have no etcd client library.
 pub use gatehouse::pb;
 pub use gatehouse::platform::Channel;
-/// A disk operation that can be made to fail with [`SimDisk::set_failing`](gatehouse::platform::SimDisk::set_failing).
+/// A disk operation that can be made to fail with [`SimDisk::set_failing`].
 pub use gatehouse::platform::DiskOperation;
+pub use gatehouse::platform::{SimClock, SimDisk};
 pub use machine::{Machine, MachineRunState};
 pub use members::{AnyChannel, Members};
 pub use seeds::simulate;

@@ -37,7 +37,7 @@ const ALL_BUGS: BuildRecipe = BuildRecipe {
 /// The tests that start the real server. They mostly wait, so the server is not optimised.
 pub(crate) const REAL_TESTS: BuildRecipe = BuildRecipe {
     directory: "target/mutants/real",
-    arguments: "-p gatehouse --features real --test it --config profile.dev.package.gatehouse.opt-level=0",
+    arguments: "-p gatehouse --features real --test it --config profile.dev.package.gatehouse-server.opt-level=0",
     target: "it",
 };
 

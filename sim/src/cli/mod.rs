@@ -38,12 +38,12 @@ use std::process::ExitCode;
 pub(crate) fn main() -> ExitCode {
     gatehouse_sim::run::log_lines::report_panics();
     #[cfg(feature = "manual")]
-    if let Some(written) =
-        gatehouse::manual::generate_if_requested(<SimulatorArgs as clap::CommandFactory>::command())
-    {
+    if let Some(written) = gatehouse_args::manual::generate_if_requested(
+        <SimulatorArgs as clap::CommandFactory>::command(),
+    ) {
         // The generator is part of the server, on which `gatehouse-check` must not depend.
         let check = <gatehouse_check::args::CheckCommand as clap::CommandFactory>::command();
-        return gatehouse::manual::generate_if_requested(check)
+        return gatehouse_args::manual::generate_if_requested(check)
             .filter(|_| written == ExitCode::SUCCESS)
             .unwrap_or(written);
     }

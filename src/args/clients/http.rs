@@ -1,13 +1,13 @@
 //! Flags for the plain HTTP (non-gRPC) endpoints.
 
-use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, tcp_addresses};
+use crate::error::ArgsError;
+use crate::url::{HttpUrl, tcp_addresses};
 use clap::ValueEnum;
 use gatehouse::config::{HttpEndpointConfig, V2PermissionCheckMode};
 
 /// Flags for HTTP listeners, the JSON gateway, the v2 API and browser access.
 #[derive(clap::Args, Clone, Debug)]
-pub(in crate::args) struct HttpArgs {
+pub(crate) struct HttpArgs {
     /// URLs to listen on for HTTP requests, comma-separated; if set, --listen-client-urls serve only gRPC [default:
     /// --listen-client-urls serve both].
     #[arg(
@@ -74,7 +74,7 @@ enum V2AuthModeFlag {
 
 impl HttpArgs {
     /// Returns the listen URLs of `--listen-client-http-urls` and of `--listen-metrics-urls`, in that order.
-    pub(in crate::args) fn listen_urls(&self) -> [&[HttpUrl]; 2] {
+    pub(crate) fn listen_urls(&self) -> [&[HttpUrl]; 2] {
         [&self.listen_client_http_urls, &self.listen_metrics_urls]
     }
 
@@ -82,7 +82,7 @@ impl HttpArgs {
     ///
     /// # Errors
     /// Returns an error if a URL is not a valid listen address.
-    pub(in crate::args) fn rules(&self) -> Result<HttpEndpointConfig, ArgsError> {
+    pub(crate) fn rules(&self) -> Result<HttpEndpointConfig, ArgsError> {
         let mut rules = HttpEndpointConfig::default();
         rules.listen_client =
             tcp_addresses("listen-client-http-urls", &self.listen_client_http_urls)?;

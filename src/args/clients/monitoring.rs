@@ -6,7 +6,7 @@ use gatehouse::config::OptionalMemberConfig;
 /// Flags for monitoring. One flag sets how detailed the metrics are. The other sets whether the gRPC health service
 /// reports the member as not serving while it defragments its store.
 #[derive(clap::Args, Clone, Debug)]
-pub(in crate::args) struct MonitoringArgs {
+pub(crate) struct MonitoringArgs {
     /// Detail of `/metrics`: `extensive` adds histograms of call durations.
     #[arg(long, env = "ETCD_METRICS", default_value = "basic")]
     metrics: MetricsDetailLevel,
@@ -28,7 +28,7 @@ enum MetricsDetailLevel {
 
 impl MonitoringArgs {
     /// Copies the values of the monitoring flags into the configuration `extras`.
-    pub(in crate::args) fn add_to(&self, extras: &mut OptionalMemberConfig) {
+    pub(crate) fn add_to(&self, extras: &mut OptionalMemberConfig) {
         extras.times_calls = self.metrics == MetricsDetailLevel::Extensive;
         extras.yields_to_defragment = self.experimental_stop_grpc_service_on_defrag;
     }

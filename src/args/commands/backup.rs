@@ -1,8 +1,8 @@
 //! Flags of the `snapshot` and `restore` subcommands.
 
-use crate::args::cluster::ClusterArgs;
-use crate::args::error::ArgsError;
-use crate::args::url::require_same_scheme;
+use crate::cluster::ClusterArgs;
+use crate::error::ArgsError;
+use crate::url::require_same_scheme;
 use clap::builder::BoolishValueParser;
 use clap::{Subcommand, ValueEnum};
 use gatehouse::node::RestoredMemberConfig;
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 /// A subcommand of `gatehouse snapshot`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum SnapshotCommand {
+pub enum SnapshotCommand {
     /// Makes a backup from a stopped member's data, even if its cluster has lost its quorum.
     Save(SnapshotSaveArgs),
     /// The same as `gatehouse restore`.
@@ -27,17 +27,17 @@ pub(crate) enum SnapshotCommand {
 
 /// Arguments of `gatehouse snapshot save`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct SnapshotSaveArgs {
+pub struct SnapshotSaveArgs {
     /// Path of the backup file to create.
-    pub(crate) file: PathBuf,
+    pub file: PathBuf,
     /// Data directory of the stopped member.
     #[arg(long, env = "ETCD_DATA_DIR", value_name = "DIR")]
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
 }
 
 /// Output format of `gatehouse snapshot status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum SnapshotStatusFormat {
+pub enum SnapshotStatusFormat {
     /// One human-readable line.
     Simple,
     /// JSON with etcd's field names.
@@ -48,7 +48,7 @@ pub(crate) enum SnapshotStatusFormat {
 
 /// Arguments of `gatehouse restore`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct RestoreArgs {
+pub struct RestoreArgs {
     /// Backup file, etcd snapshot, or data directory of a stopped etcd member.
     file: PathBuf,
     #[command(flatten)]
@@ -81,23 +81,23 @@ pub(crate) struct RestoreArgs {
 }
 
 /// Validated settings of `gatehouse restore`.
-pub(crate) struct RestoreSettings {
+pub struct RestoreSettings {
     /// Path of the backup file or of etcd's data directory.
-    pub(crate) file: PathBuf,
+    pub file: PathBuf,
     /// Directory of etcd's write-ahead log (`--wal-dir`), if it is not inside etcd's data directory.
-    pub(crate) wal_dir: Option<PathBuf>,
+    pub wal_dir: Option<PathBuf>,
     /// Amount by which the restore raises the key-value revision (`--bump-revision`).
-    pub(crate) bump_revision: Option<u64>,
-    pub(crate) skip_hash_check: bool,
+    pub bump_revision: Option<u64>,
+    pub skip_hash_check: bool,
     /// Whether a restore from etcd's data directory also applies the log entries that the etcd member had not seen
     /// committed (`--apply-uncommitted`).
-    pub(crate) apply_uncommitted: Option<bool>,
+    pub apply_uncommitted: Option<bool>,
     /// Whether `--initial-memory-map-size` was given.
-    pub(crate) has_memory_map_size: bool,
+    pub has_memory_map_size: bool,
     /// Path of the data directory to create.
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
     /// Identity of the restored member: its cluster id, its member id, and the list of members in its new cluster.
-    pub(crate) member: RestoredMemberConfig,
+    pub member: RestoredMemberConfig,
 }
 
 impl RestoreArgs {
@@ -105,7 +105,7 @@ impl RestoreArgs {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(crate) fn settings(self) -> Result<RestoreSettings, ArgsError> {
+    pub fn settings(self) -> Result<RestoreSettings, ArgsError> {
         self.cluster.name()?;
         match (self.bump_revision.unwrap_or(0), self.mark_compacted) {
             (0, true) => {

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 /// Arguments of `gatehouse check`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct CheckArgs {
+pub struct CheckArgs {
     /// Data directory of a stopped member.
     #[arg(value_name = "DIR")]
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
 }

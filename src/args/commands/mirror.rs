@@ -1,7 +1,7 @@
 //! Flags of `gatehouse mirror`.
 
-use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, joined, require_same_scheme};
+use crate::error::ArgsError;
+use crate::url::{HttpUrl, joined, require_same_scheme};
 use gatehouse::mirror::{
     ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
     POSITION_KEY_PREFIX,
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 /// Arguments of `gatehouse mirror`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct MirrorArgs {
+pub struct MirrorArgs {
     /// Endpoints of the source cluster, comma-separated.
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     from: Vec<HttpUrl>,
@@ -74,7 +74,7 @@ pub(crate) struct MirrorArgs {
     overwrite: bool,
     /// Report `0 revisions behind` even if the destination has users, roles or permissions that the source lacks.
     #[arg(long)]
-    pub(crate) skip_auth_check: bool,
+    pub skip_auth_check: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
     #[arg(long, value_name = "KEY")]
     position: Option<String>,
@@ -88,7 +88,7 @@ impl MirrorArgs {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(crate) fn settings(self) -> Result<MirrorSettings, ArgsError> {
+    pub fn settings(self) -> Result<MirrorSettings, ArgsError> {
         let own = |certificate: Option<PathBuf>, key| certificate.zip(key);
         let login = |flag, own: Option<MirrorCredentials>| {
             // An empty environment variable counts as unset.

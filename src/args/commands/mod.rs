@@ -1,9 +1,9 @@
 //! Subcommands, which run instead of the server.
 
-pub(crate) mod backup;
-pub(crate) mod check;
-pub(crate) mod mirror;
-pub(crate) mod root_password;
+pub mod backup;
+pub mod check;
+pub mod mirror;
+pub mod root_password;
 
 use backup::{RestoreArgs, SnapshotCommand};
 use check::CheckArgs;
@@ -13,7 +13,7 @@ use root_password::ResetRootPasswordArgs;
 
 /// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
-pub(crate) enum CliSubcommand {
+pub enum CliSubcommand {
     /// Creates a member's data directory from a backup, an etcd snapshot or etcd's data directory. All members of the
     /// new cluster must be restored from the same source.
     Restore(Box<RestoreArgs>),

@@ -3,8 +3,8 @@
 
 use super::merged::MergedFlagValues;
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
-use crate::args::Args;
-use crate::args::table::FlagValueType;
+use crate::Args;
+use crate::table::FlagValueType;
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches as _};

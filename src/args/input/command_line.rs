@@ -2,9 +2,9 @@
 //! next argument. Boolean flags need no value.
 
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
-use crate::args::Args;
-use crate::args::table::{self, FlagValueType};
-use crate::args::usage::{unexpected_argument, usage_error};
+use crate::Args;
+use crate::table::{self, FlagValueType};
+use crate::usage::{unexpected_argument, usage_error};
 use clap::CommandFactory as _;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};

@@ -1,8 +1,8 @@
 //! Reads flag values from environment variables, such as `ETCD_DATA_DIR` for `--data-dir`.
 
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
-use crate::args::similar_names::{DATA_DIR_NAMES, closest};
-use crate::args::table::{self, FlagSupportLevel, FlagValueType};
+use crate::similar_names::{DATA_DIR_NAMES, closest};
+use crate::table::{self, FlagSupportLevel, FlagValueType};
 use std::ffi::{OsStr, OsString};
 
 /// Environment variable that lets etcd run on an unsupported architecture. Gatehouse ignores it without a warning.

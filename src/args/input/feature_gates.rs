@@ -1,7 +1,7 @@
 //! Expands `--feature-gates`, whose items (such as `InitialCorruptCheck=true`) are aliases of boolean flags.
 
 use super::value::UserSuppliedFlagValue;
-use crate::args::table::find_feature_gate;
+use crate::table::find_feature_gate;
 use std::ffi::OsString;
 
 /// Replaces each `--feature-gates` value in `given` with ordinary boolean flags. Each feature that the value lists

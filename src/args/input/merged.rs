@@ -2,15 +2,15 @@
 
 use super::feature_gates;
 use super::value::UserSuppliedFlagValue;
-use crate::args::error::ArgsError;
-use crate::args::table::{FlagDefinition, FlagSupportLevel, FlagValueType};
-use crate::args::usage::usage_error;
+use crate::error::ArgsError;
+use crate::table::{FlagDefinition, FlagSupportLevel, FlagValueType};
+use crate::usage::usage_error;
 use std::collections::BTreeMap;
 
 /// The value that applies to each flag after all sources, such as the command line and the environment, have been
 /// merged. The map is keyed by flag name.
 #[derive(Debug)]
-pub(crate) struct MergedFlagValues(BTreeMap<&'static str, UserSuppliedFlagValue>);
+pub struct MergedFlagValues(BTreeMap<&'static str, UserSuppliedFlagValue>);
 
 impl MergedFlagValues {
     /// Merges the flag values from several `sources`, such as the environment and the command line. A later source
@@ -48,7 +48,7 @@ impl MergedFlagValues {
 
     /// Converts the error about an invalid flag into a clap usage error. The message is extended with the place that
     /// the flag's value came from, such as an environment variable.
-    pub(crate) fn to_usage_error(&self, error: &ArgsError) -> clap::Error {
+    pub fn to_usage_error(&self, error: &ArgsError) -> clap::Error {
         let text = error.to_string();
         match self.get(error.flag()) {
             Some(given) => given.to_error(&text),
@@ -59,7 +59,7 @@ impl MergedFlagValues {
     /// Returns the values that were given for the flags that Gatehouse supports. As in etcd, a flag that is set to the
     /// empty string counts as not given, so it is left out. The two exceptions are `--name` and
     /// `--initial-cluster-token`.
-    pub(crate) fn supported_values(&self) -> impl Iterator<Item = &UserSuppliedFlagValue> {
+    pub fn supported_values(&self) -> impl Iterator<Item = &UserSuppliedFlagValue> {
         let is_text = |value| {
             matches!(
                 value,

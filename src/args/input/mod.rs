@@ -10,12 +10,12 @@ mod restrictions;
 mod tests;
 mod value;
 
-use crate::args::Args;
-use crate::args::usage::usage_error;
-pub(crate) use merged::MergedFlagValues;
+use crate::Args;
+use crate::usage::usage_error;
+pub use merged::MergedFlagValues;
 use std::ffi::OsString;
 use std::path::Path;
-pub(crate) use value::{FlagValueSource, UserSuppliedFlagValue};
+pub use value::{FlagValueSource, UserSuppliedFlagValue};
 
 /// Name of the flag that specifies a configuration file. If such a file is given, all other flags and environment
 /// variables are ignored.
@@ -23,14 +23,14 @@ const CONFIG_FILE: &str = "config-file";
 
 /// Result of parsing the command line, the environment and the configuration file.
 #[derive(Debug)]
-pub(crate) struct ParsedFlags {
-    pub(crate) args: Args,
+pub struct ParsedFlags {
+    pub args: Args,
     /// Warnings that the program should log, for example about flags that have no effect. Each warning is a single
     /// line.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// The value of each flag, together with the place that the value came from. Later error messages use it to say
     /// where an invalid value was set.
-    pub(crate) merged_flags: MergedFlagValues,
+    pub merged_flags: MergedFlagValues,
 }
 
 /// Parses the command-line arguments `words` and the environment `variables`. `words` must not include the program
@@ -41,7 +41,7 @@ pub(crate) struct ParsedFlags {
 ///
 /// # Errors
 /// Returns a clap error for invalid input, and also for `--help` and `--version`. The caller should print it and exit.
-pub(crate) fn read(
+pub fn read(
     words: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
     read_file: impl FnOnce(&Path) -> Result<Vec<UserSuppliedFlagValue>, String>,

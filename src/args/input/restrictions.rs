@@ -2,8 +2,8 @@
 //! leaves the port open or serves an empty store.
 
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
-use crate::args::table::FlagValueType;
-use crate::args::usage::usage_error;
+use crate::table::FlagValueType;
+use crate::usage::usage_error;
 
 /// The flags that restrict access.
 const REQUIREMENTS: [&str; 14] = [

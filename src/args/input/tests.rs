@@ -240,7 +240,7 @@ fn ignored_settings_produce_warnings() {
 #[test]
 fn config_file_disables_flags_and_environment_variables() {
     let name = UserSuppliedFlagValue {
-        flag: crate::args::table::find("name").unwrap(),
+        flag: crate::table::find("name").unwrap(),
         name: "name".to_owned(),
         value: "of-file".into(),
         source: FlagValueSource::File {

@@ -1,23 +1,23 @@
 //! A flag value and its source.
 
-use crate::args::table::FlagDefinition;
-use crate::args::usage::usage_error;
+use crate::table::FlagDefinition;
+use crate::usage::usage_error;
 use std::ffi::OsString;
 use std::fmt;
 
 /// A value that the user gave for a flag, together with the place that the value came from, such as the command line.
 #[derive(Clone, Debug)]
-pub(crate) struct UserSuppliedFlagValue {
-    pub(crate) flag: &'static FlagDefinition,
+pub struct UserSuppliedFlagValue {
+    pub flag: &'static FlagDefinition,
     /// The flag name that the user wrote. It may be an older alias of the flag's current name.
-    pub(crate) name: String,
-    pub(crate) value: OsString,
-    pub(crate) source: FlagValueSource,
+    pub name: String,
+    pub value: OsString,
+    pub source: FlagValueSource,
 }
 
 /// Source of a flag value: the command line, an environment variable or the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum FlagValueSource {
+pub enum FlagValueSource {
     CommandLine,
     /// The value came from the environment variable with this name.
     Variable(String),

@@ -6,14 +6,14 @@ use std::fmt;
 /// Definition of one command-line flag: its name, its value type, the etcd releases that have it, and how Gatehouse
 /// handles it.
 #[derive(Debug)]
-pub(crate) struct FlagDefinition {
+pub struct FlagDefinition {
     /// Name of the flag, without dashes.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     pub(super) releases: EtcdReleaseRange,
-    pub(crate) value: FlagValueType,
-    pub(crate) support: FlagSupportLevel,
+    pub value: FlagValueType,
+    pub support: FlagSupportLevel,
     /// Whether the value 0 selects the default, as in etcd.
-    pub(crate) zero_is_default: bool,
+    pub zero_is_default: bool,
 }
 
 impl FlagDefinition {
@@ -41,7 +41,7 @@ pub(super) const BEFORE_4: EtcdReleaseRange = EtcdReleaseRange(0, 3);
 pub(super) const GATEHOUSE_ONLY: EtcdReleaseRange = EtcdReleaseRange(0, 0);
 
 #[derive(Debug)]
-pub(crate) enum FlagSupportLevel {
+pub enum FlagSupportLevel {
     /// The flag works as it does in etcd.
     Supported,
     /// The flag is an alias of another flag. The field is the name of that other flag.

@@ -13,8 +13,8 @@ mod security;
 mod tests;
 mod value;
 
-pub(crate) use flag::{FlagDefinition, FlagSupportLevel};
-pub(crate) use value::FlagValueType;
+pub use flag::{FlagDefinition, FlagSupportLevel};
+pub use value::FlagValueType;
 
 /// All flags, in groups. Each group has the heading under which it appears in `docs/flags-and-metrics.md`, and the groups are in
 /// the same order as in that file.
@@ -32,22 +32,22 @@ fn flags() -> impl Iterator<Item = &'static FlagDefinition> {
 }
 
 /// Looks up a flag by name. If `name` is an alias, the definition of the flag that it stands for is returned.
-pub(crate) fn find(name: &str) -> Option<&'static FlagDefinition> {
+pub fn find(name: &str) -> Option<&'static FlagDefinition> {
     let flag = flags().find(|flag| flag.name == name)?;
     resolve_alias(flag)
 }
 
-pub(crate) fn flag_names() -> impl Iterator<Item = &'static str> {
+pub fn flag_names() -> impl Iterator<Item = &'static str> {
     flags().map(|flag| flag.name)
 }
 
 /// Returns the names of the flags for TLS and auth.
-pub(crate) fn security_flag_names() -> impl Iterator<Item = &'static str> {
+pub fn security_flag_names() -> impl Iterator<Item = &'static str> {
     security::FLAGS.iter().map(|flag| flag.name)
 }
 
 /// Looks up the flag that corresponds to a feature name in `--feature-gates`.
-pub(crate) fn find_feature_gate(name: &str) -> Option<&'static FlagDefinition> {
+pub fn find_feature_gate(name: &str) -> Option<&'static FlagDefinition> {
     let flag = features::GATES.iter().find(|flag| flag.name == name)?;
     resolve_alias(flag)
 }
@@ -61,7 +61,7 @@ fn resolve_alias(flag: &'static FlagDefinition) -> Option<&'static FlagDefinitio
 
 /// Returns the section of `--help` that lists the flag aliases and the unsupported flags. clap cannot generate this
 /// section, because these flags are not declared as clap arguments.
-pub(crate) fn other_flags_help() -> String {
+pub fn other_flags_help() -> String {
     let others = flags().filter(|flag| !matches!(flag.support, FlagSupportLevel::Supported));
     let line = |flag: &FlagDefinition| {
         format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support)

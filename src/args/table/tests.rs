@@ -1,7 +1,7 @@
 //! Tests that the flag table, the clap arguments and `docs/flags-and-metrics.md` agree.
 
 use super::*;
-use crate::args::Args;
+use crate::Args;
 use clap::CommandFactory as _;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -90,7 +90,8 @@ fn documented_rows() -> String {
 #[test]
 fn generated_flag_documentation_is_up_to_date() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let document = std::fs::read_to_string(project.join("docs/flags-and-metrics.md")).unwrap();
+    let document =
+        std::fs::read_to_string(project.join("../../docs/flags-and-metrics.md")).unwrap();
     let rows = documented_rows();
     assert!(
         document.contains(&rows),

@@ -1,9 +1,9 @@
 //! Types of flag values, and their normalisation.
 
-use crate::args::duration::duration;
+use crate::duration::duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FlagValueType {
+pub enum FlagValueType {
     /// The flag takes a boolean. Giving the flag without a value means true.
     Bool,
     /// The flag takes an integer.
@@ -23,7 +23,7 @@ pub(crate) enum FlagValueType {
 impl FlagValueType {
     /// Whether a flag of this type may be given without a value. If the user does give such a flag a value, the form
     /// must be `--flag=value` and not `--flag value`.
-    pub(crate) fn value_is_optional(self) -> bool {
+    pub fn value_is_optional(self) -> bool {
         matches!(self, FlagValueType::Bool | FlagValueType::Any)
     }
 
@@ -32,7 +32,7 @@ impl FlagValueType {
     ///
     /// # Errors
     /// Returns a description of the expected format if the value is invalid.
-    pub(crate) fn normalise(self, text: &str) -> Result<String, String> {
+    pub fn normalise(self, text: &str) -> Result<String, String> {
         match self {
             FlagValueType::Bool => match text {
                 "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_owned()),
@@ -52,7 +52,7 @@ impl FlagValueType {
 
     /// Whether `text` equals one of the values in `others`. `text` must already be in normalised form. The values in
     /// `others` are normalised before they are compared.
-    pub(crate) fn is_one_of(self, text: &str, others: &[&str]) -> bool {
+    pub fn is_one_of(self, text: &str, others: &[&str]) -> bool {
         others
             .iter()
             .any(|other| *other == text || self.normalise(other).is_ok_and(|other| other == text))

@@ -250,7 +250,10 @@ fn invalid_or_unsupported_backup_is_rejected_with_the_reason() {
 /// at once, and the code that parses the file would never see damaged data.
 #[test]
 fn reading_a_damaged_etcd_snapshot_never_panics() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd/3.6.db");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../tests/it/testdata/etcd/3.6.db"
+    );
     let mut file = std::fs::read(path).unwrap();
     file.truncate(file.len() / 512 * 512);
     let read = |file: &[u8]| -> Result<usize, BackupError> {

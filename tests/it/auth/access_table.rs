@@ -3,9 +3,9 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;
+use gatehouse::internal::state::{CALLS, CallerPrivilegeLevel, MaintenanceRole};
 use gatehouse::pb::authpb;
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use gatehouse::state::{CALLS, CallerPrivilegeLevel, MaintenanceRole};
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
 

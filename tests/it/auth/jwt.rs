@@ -104,7 +104,7 @@ fn externally_signed_jwt_stays_valid_when_auth_is_enabled_later() {
             .auth_status(pb::AuthStatusRequest {})
             .await
             .unwrap();
-        gatehouse::credential::jwt::install_crypto_provider();
+        gatehouse::internal::credential::jwt::install_crypto_provider();
         let sign = |revision: u64| {
             let key = std::fs::read(format!("{KEYS}/p256.key")).unwrap();
             let key = jsonwebtoken::EncodingKey::from_ec_pem(&key).unwrap();

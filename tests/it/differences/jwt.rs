@@ -66,7 +66,7 @@ async fn read_with_claims(fixture: &AuthFixture, change: impl Fn(&mut Value)) ->
     let key = std::fs::read(format!("{KEYS}/rsa.key")).unwrap();
     let key = jsonwebtoken::EncodingKey::from_rsa_pem(&key).unwrap();
     let header = jsonwebtoken::Header::new(jsonwebtoken::Algorithm::RS256);
-    gatehouse::credential::jwt::install_crypto_provider();
+    gatehouse::internal::credential::jwt::install_crypto_provider();
     let token = jsonwebtoken::encode(&header, &json!(claims), &key).unwrap();
     describe(fixture.anonymous.with_token("token", &token).get("a").await)
 }

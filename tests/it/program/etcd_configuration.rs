@@ -431,7 +431,7 @@ fn member_starts_with_a_generated_etcd_3_7_configuration_file() {
 fn version_flag_prints_an_etcd_version_line_for_existing_scripts() {
     let output = run_to_exit(StandaloneMember::new().command("--version"));
     let own = env!("CARGO_PKG_VERSION");
-    let commit = option_env!("GATEHOUSE_COMMIT").map(|commit| format!("Git SHA: {commit}\n"));
+    let commit = gatehouse_args::COMMIT.map(|commit| format!("Git SHA: {commit}\n"));
     assert_eq!(commit.is_some(), std::path::Path::new(".git").exists());
     let expected = format!(
         "gatehouse {own}\netcd Version: 3.6.0\n{}",

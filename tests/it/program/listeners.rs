@@ -6,7 +6,7 @@ use crate::harness::{GatehouseCluster, GatehouseMember, eventually, free_port, r
 use crate::tls::certificates::{TLS_DIR, client_tls_flags, tls_flags};
 use crate::transport::http::client::curl;
 use crate::transport::http::http_request;
-use gatehouse::platform::bind;
+use gatehouse::internal::platform::bind;
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};
 use std::path::Path;

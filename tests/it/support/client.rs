@@ -1,7 +1,7 @@
 //! Raw gRPC client that sends exactly what a test specifies, without retries or automatic logins.
 
+use gatehouse::internal::platform::{Channel, ChannelOptions, with_deadline};
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use gatehouse::platform::{Channel, ChannelOptions, with_deadline};
 use pb::auth_client::AuthClient;
 use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;

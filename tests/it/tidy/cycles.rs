@@ -29,7 +29,9 @@ impl ModuleTree {
         let sources = sources
             .iter()
             .filter(|source| !is_test(&source.path) && !source.path.ends_with("main.rs"))
-            .filter(|source| source.path != "src/hooks/mod.rs");
+            .filter(|source| source.path != "src/hooks/mod.rs")
+            // The command line is a crate of its own.
+            .filter(|source| folder != "src" || !source.path.starts_with("src/args/"));
         let files = sources.map(|source| {
             let inner = source.path[folder.len() + 1..].trim_end_matches(".rs");
             // The root exports the modules in `hooks`, each of which is a layer of its own.
@@ -218,8 +220,10 @@ fn inline_paths(code: &str) -> Vec<RustPath> {
     paths.map(|path| names(path.trim_matches(':'))).collect()
 }
 
-const CRATES: [&str; 8] = [
+const CRATES: [&str; 10] = [
+    "bin",
     "src",
+    "src/args",
     "live/src",
     "sim/src",
     "sim/plans/src",

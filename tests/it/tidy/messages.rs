@@ -9,7 +9,7 @@ const CLIENT_MESSAGE: &str = "context deadline exceeded";
 #[test]
 fn every_message_in_the_troubleshooting_document_exists_in_the_source_code() {
     let mut source = String::new();
-    for file in sources(&["src"]) {
+    for file in sources(&["bin", "src"]) {
         // Join the parts of string literals that continue on the next line.
         source.extend(file.text.split("\\\n").map(str::trim_start));
     }

@@ -131,7 +131,7 @@ fn history_checker_does_not_depend_on_server_or_simulator() {
         "madsim",
         "tokio",
         "tonic",
-        "gatehouse.workspace",
+        "gatehouse-server",
         "gatehouse-sim",
     ] {
         assert!(
@@ -153,7 +153,7 @@ fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
         "src/platform",
         "src/node/tests",
     ];
-    let found = offenders(&["src"], &["tonic::Code", " Code::"], &except);
+    let found = offenders(&["bin", "src"], &["tonic::Code", " Code::"], &except);
     assert_none(
         "only src/api/grpc/status.rs may map errors to gRPC codes",
         found,
@@ -175,7 +175,7 @@ fn protobuf_types_are_used_only_in_an_allowlist_of_modules() {
     ];
     assert_none(
         "protobuf types may be used only in boundary modules such as api, wire, node and storage",
-        offenders(&["src"], &["crate::pb"], &except),
+        offenders(&["bin", "src"], &["crate::pb"], &except),
     );
 }
 
@@ -188,10 +188,10 @@ fn only_the_platform_module_uses_system_time_and_randomness() {
         "rand::random",
         "getrandom::",
     ];
-    let mut found = offenders(&["src"], &words, &["src/platform"]);
+    let mut found = offenders(&["bin", "src"], &words, &["src/platform"]);
     // `tokio::time::Instant` is simulated and therefore allowed. `std::time::Instant` is not, even in a grouped import.
     found.extend(
-        offenders(&["src"], &["use std::time::{"], &["src/platform"])
+        offenders(&["bin", "src"], &["use std::time::{"], &["src/platform"])
             .into_iter()
             .filter(|line| line.contains("Instant")),
     );
@@ -204,7 +204,7 @@ fn only_the_platform_module_uses_system_time_and_randomness() {
 #[test]
 fn every_select_macro_uses_biased_mode_so_that_runs_are_deterministic() {
     let mut found = Vec::new();
-    for source in sources(&["src", "sim", "live"]) {
+    for source in sources(&["bin", "src", "sim", "live"]) {
         let lines: Vec<&str> = source.text.lines().collect();
         for (number, line) in lines.iter().enumerate() {
             if line.contains("select! {") || line.trim_end().ends_with("select!(") {
@@ -226,7 +226,7 @@ fn hash_maps_and_hash_sets_are_not_used() {
     let words = ["HashMap", "HashSet", "ahash", "RandomState"];
     assert_none(
         "use BTreeMap and BTreeSet, whose iteration order is deterministic",
-        offenders(&["src", "sim", "live"], &words, &[]),
+        offenders(&["bin", "src", "sim", "live"], &words, &[]),
     );
 }
 
@@ -236,14 +236,14 @@ fn source_code_contains_no_markers_of_unfinished_work() {
     assert_none(
         "stubs, ignored tests and debug macros are not allowed",
         offenders(
-            &["src", "sim", "live", "tests", "benches", "proto"],
+            &["bin", "src", "sim", "live", "tests", "benches", "proto"],
             &words,
             &[],
         ),
     );
     let markers = ["FIX".to_owned() + "ME", "XX".to_owned() + "X"];
     let mut found = Vec::new();
-    for source in sources(&["src", "sim", "live", "tests", "proto"]) {
+    for source in sources(&["bin", "src", "sim", "live", "tests", "proto"]) {
         for (number, line) in source.text.lines().enumerate() {
             if markers.iter().any(|marker| line.contains(marker.as_str())) {
                 found.push(format!("{}:{}", source.path, number + 1));
@@ -258,7 +258,7 @@ fn source_code_contains_no_markers_of_unfinished_work() {
 
 #[test]
 fn every_file_starts_with_module_documentation() {
-    let found = sources(&["src", "sim", "live", "tests", "proto"])
+    let found = sources(&["bin", "src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| !source.text.starts_with("//!"))
         .map(|source| source.path)
@@ -268,7 +268,7 @@ fn every_file_starts_with_module_documentation() {
 
 #[test]
 fn every_overlong_source_file_justifies_its_length_in_its_header_comment() {
-    let found = sources(&["src", "sim", "live", "tests", "proto"])
+    let found = sources(&["bin", "src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| {
             source.text.lines().count() > LINES_MAX && !header_explains_length(&source.text)
@@ -290,7 +290,7 @@ fn header_explains_length(text: &str) -> bool {
 #[test]
 fn modules_that_have_their_own_folder_are_defined_in_mod_rs() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let found = sources(&["src", "sim", "live", "tests", "proto"])
+    let found = sources(&["bin", "src", "sim", "live", "tests", "proto"])
         .into_iter()
         .map(|source| source.path)
         .filter(|path| root.join(path).with_extension("").is_dir())
@@ -335,7 +335,7 @@ fn simulator_output_does_not_use_debug_formatting() {
 fn secret_types_do_not_implement_display() {
     // A secret type that implements `Display` would end up in a log sooner or later.
     let found = offenders(
-        &["src"],
+        &["bin", "src"],
         &[
             "impl fmt::Display for Secret",
             "impl std::fmt::Display for Secret",

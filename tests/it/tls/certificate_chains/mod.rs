@@ -8,7 +8,7 @@
 //! `GATEHOUSE_CHAINS` sets the number of cases, and `GATEHOUSE_CHAINS_SEED` the seed of the first one.
 
 use crate::harness::{GatehouseCluster, WAIT_TIMEOUT, scratch_dir};
-use gatehouse::platform::{
+use gatehouse::internal::platform::{
     CertificatePolicy, Channel, ChannelOptions, ClientTls, TlsFiles, TlsVersionsAndCipherSuites,
 };
 use serde_json::Value;

@@ -13,8 +13,8 @@ mod token;
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;
+use gatehouse::internal::state::CALLS;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::state::CALLS;
 use message::MessageFuzzer;
 use raw::RawGrpcClient;
 use std::collections::BTreeMap;

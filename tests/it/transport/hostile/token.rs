@@ -74,7 +74,7 @@ impl MalformedTokenPool {
 
 /// Returns JWTs with wrong, missing or unusual claims and headers. Some of them have a valid signature.
 fn unusual_jwts() -> Vec<String> {
-    gatehouse::credential::jwt::install_crypto_provider();
+    gatehouse::internal::credential::jwt::install_crypto_provider();
     let read = |name: &str| std::fs::read(format!("{KEYS}/{name}")).unwrap();
     let signing_key = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
     // Algorithm confusion: a verifier that trusts the token's `alg` would use the public key as an HMAC secret.

@@ -7,8 +7,8 @@ mod text;
 mod unknown_keys;
 mod yaml;
 
-use crate::args::input::{FlagValueSource, UserSuppliedFlagValue};
-use crate::args::table::{self, FlagDefinition, FlagValueType};
+use gatehouse_args::input::{FlagValueSource, UserSuppliedFlagValue};
+use gatehouse_args::table::{self, FlagDefinition, FlagValueType};
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 

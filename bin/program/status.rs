@@ -1,7 +1,7 @@
 //! Formats the output of `gatehouse snapshot status`.
 
-use crate::args::commands::backup::SnapshotStatusFormat;
-use gatehouse::storage::BackupStatus;
+use gatehouse::internal::storage::BackupStatus;
+use gatehouse_args::commands::backup::SnapshotStatusFormat;
 
 /// Column headings of etcd's status table.
 const TITLES: [&str; 4] = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"];

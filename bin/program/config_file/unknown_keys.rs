@@ -5,8 +5,8 @@
 
 use super::blocks;
 use super::yaml::{YamlEntry, YamlValue};
-use crate::args::similar_names::{self, DATA_DIR_NAMES};
-use crate::args::table;
+use gatehouse_args::similar_names::{self, DATA_DIR_NAMES};
+use gatehouse_args::table;
 
 /// Words that suggest a security setting if they occur in an unknown key of the configuration file.
 const SECURITY_WORDS: [&str; 12] = [

@@ -1,7 +1,7 @@
 //! The program's top-level error type.
 
+use gatehouse::internal::storage::{BackupError, EtcdDirError};
 use gatehouse::server;
-use gatehouse::storage::{BackupError, EtcdDirError};
 use std::io;
 use std::path::Path;
 

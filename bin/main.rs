@@ -1,9 +1,6 @@
 //! The server binary. Exit codes: 0 after a requested shutdown, 1 on failure, 2 on a usage error.
 
 #[cfg(not(simulated))]
-mod args;
-
-#[cfg(not(simulated))]
 mod program;
 
 /// The memory of a write is allocated on one thread and freed on another, which is slow with glibc's allocator.
@@ -14,7 +11,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(simulated))]
 fn main() -> std::process::ExitCode {
-    gatehouse::platform::use_built_in_resolvers();
+    gatehouse::internal::platform::use_built_in_resolvers();
     program::run()
 }
 

@@ -1,7 +1,7 @@
 //! Finds and locks the files of a stopped etcd member.
 
 use super::error::ProgramError;
-use gatehouse::storage::{EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
+use gatehouse::internal::storage::{EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -16,10 +16,10 @@ use super::etcd_files::{
 };
 use super::restore::build_store;
 use super::second_store;
-use crate::args::ServerSettings;
-use gatehouse::node;
-use gatehouse::state::Version;
-use gatehouse::storage::{EtcdDataDirOrigin, EtcdMembership, WalReplayOptions};
+use gatehouse::internal::node;
+use gatehouse::internal::state::Version;
+use gatehouse::internal::storage::{EtcdDataDirOrigin, EtcdMembership, WalReplayOptions};
+use gatehouse_args::ServerSettings;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

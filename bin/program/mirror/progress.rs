@@ -1,6 +1,6 @@
 //! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
-use gatehouse::mirror::{
+use gatehouse::internal::mirror::{
     AccessVerdict, MEASUREMENT_AGE_MAX, MirrorPhase, MirrorProgress, MirrorReport,
 };
 use std::io::{IsTerminal as _, Write as _, stderr};

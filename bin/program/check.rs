@@ -2,8 +2,8 @@
 
 use super::output::print_line;
 use super::second_store;
-use crate::args::commands::check::CheckArgs;
-use gatehouse::storage::{DataDirCheckError, check_data_dir};
+use gatehouse::internal::storage::{DataDirCheckError, check_data_dir};
+use gatehouse_args::commands::check::CheckArgs;
 use std::process::ExitCode;
 
 /// Exit code for a directory that was not checked. Usage errors have the same one.

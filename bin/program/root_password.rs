@@ -6,8 +6,8 @@
 use super::data_dir::{STORE_FILE, rename_durably};
 use super::error::ProgramError;
 use super::output::print_line;
-use crate::args::commands::root_password::ResetRootPasswordArgs;
-use gatehouse::state::PasswordHash;
+use gatehouse::internal::state::PasswordHash;
+use gatehouse_args::commands::root_password::ResetRootPasswordArgs;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};

@@ -24,20 +24,20 @@ mod signals;
 mod status;
 mod systemd;
 
-use crate::args::commands::CliSubcommand;
-use crate::args::input::{self, ParsedFlags};
-use crate::args::usage::usage_error;
-use crate::args::{Args, AuthTokenFlagValue, CertificateSource, ServerSettings};
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches as _};
 use data_dir::{STORE_FILE, create_private};
 use error::ProgramError;
 use gatehouse::credential::jwt::Jwt;
-use gatehouse::node::MemberError;
+use gatehouse::internal::node::MemberError;
 use gatehouse::observer::NoopObserver;
 use gatehouse::platform::{ClientTls, Clock, Disk, ServerTls, TlsFiles};
 use gatehouse::server::{self, MemberDependencies, MemberTlsConfig, ServerError};
+use gatehouse_args::commands::CliSubcommand;
+use gatehouse_args::input::{self, ParsedFlags};
+use gatehouse_args::usage::usage_error;
+use gatehouse_args::{Args, AuthTokenFlagValue, CertificateSource, ServerSettings};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ use tokio::sync::{oneshot, watch};
 /// Runs a subcommand, or runs the server until it fails or receives a stop signal.
 pub(crate) fn run() -> ExitCode {
     #[cfg(feature = "manual")]
-    if let Some(written) = gatehouse::manual::generate_if_requested(Args::command()) {
+    if let Some(written) = gatehouse_args::manual::generate_if_requested(Args::command()) {
         return written;
     }
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();

@@ -1,6 +1,6 @@
 //! Writes the log to several outputs at once.
 
-use crate::args::log::LogOutput;
+use gatehouse_args::log::LogOutput;
 use std::fs::File;
 use std::io::{self, Write};
 use std::sync::Arc;

@@ -5,7 +5,7 @@
 
 use super::data_dir::{STORE_FILE, rename_durably};
 use super::etcd_files::{BACKUP_DIR, MEMBER_DIR};
-use gatehouse::platform::is_store_file;
+use gatehouse::internal::platform::is_store_file;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;

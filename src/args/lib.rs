@@ -4,28 +4,34 @@
 //! flags is handled, and [`Args`] declares the supported ones. The input is validated into [`ServerSettings`] once, here. No
 //! other module of the server reads arguments or the environment.
 
+#![expect(
+    missing_docs,
+    reason = "clap prints doc comments as help, and the crate is internal"
+)]
+
 mod audit;
 mod auth_token;
 mod clients;
 mod cluster;
-pub(crate) mod commands;
+pub mod commands;
 mod compaction;
 mod corruption_check;
 mod duration;
 mod error;
-pub(crate) mod input;
+pub mod input;
 mod listen;
-pub(crate) mod log;
-pub(crate) mod similar_names;
-#[cfg(simulated)]
-pub(crate) mod simulation;
-pub(crate) mod table;
+pub mod log;
+#[cfg(feature = "manual")]
+pub mod manual;
+mod member_flags;
+pub mod similar_names;
+pub mod table;
 mod tls;
 mod url;
-pub(crate) mod usage;
+pub mod usage;
 
 use audit::AuditArgs;
-pub(crate) use auth_token::AuthTokenFlagValue;
+pub use auth_token::AuthTokenFlagValue;
 use clap::builder::RangedU64ValueParser;
 use clap::{Parser, ValueEnum};
 use clients::ClientConnectionArgs;
@@ -36,7 +42,7 @@ use commands::CliSubcommand;
 use compaction::CompactionArgs;
 use corruption_check::CorruptionCheckArgs;
 use duration::duration;
-use error::ArgsError;
+pub use error::ArgsError;
 use gatehouse::config::{
     Config, OptionalMemberConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
     STALENESS_OFF, TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchServiceConfig,
@@ -45,10 +51,11 @@ use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsVersionsAndCipherSuite
 use gatehouse::state::{ParseVersionError, Version};
 use listen::ListenArgs;
 use log::{LogArgs, LogSettings};
+pub use member_flags::MemberFlags;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
-pub(crate) use tls::CertificateSource;
+pub use tls::CertificateSource;
 
 /// Maximum `--election-timeout`, in milliseconds. The limit is etcd's.
 const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
@@ -73,10 +80,13 @@ const PROGRESS_MAX: Duration = Duration::from_hours(24);
 /// Default of `--quota-backend-bytes`, as in etcd.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
+/// The git commit of a real build, if it is known.
+pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
+
 /// Output of `--version` after the program's name. Scripts that were written for etcd look for the second line.
 static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
     let (own, etcd) = (env!("CARGO_PKG_VERSION"), Version::CURRENT.etcd());
-    let commit = option_env!("GATEHOUSE_COMMIT").map(|commit| format!("\nGit SHA: {commit}"));
+    let commit = COMMIT.map(|commit| format!("\nGit SHA: {commit}"));
     format!("{own}\netcd Version: {etcd}{}", commit.unwrap_or_default())
 });
 
@@ -90,10 +100,10 @@ static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
     args_conflicts_with_subcommands = true,
     after_long_help = table::other_flags_help()
 )]
-pub(crate) struct Args {
+pub struct Args {
     /// Subcommand to run instead of the server.
     #[command(subcommand)]
-    pub(crate) command: Option<CliSubcommand>,
+    pub command: Option<CliSubcommand>,
 
     #[command(flatten)]
     read_before: ConfigFileAndFeatureGateArgs,
@@ -269,35 +279,35 @@ enum WatchAuthMode {
 
 /// Validated settings of the server, built from the flags.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ServerSettings {
-    pub(crate) config: Config,
-    pub(crate) extras: OptionalMemberConfig,
+pub struct ServerSettings {
+    pub config: Config,
+    pub extras: OptionalMemberConfig,
     /// Kind of auth token that a login returns: a simple token or a JWT.
-    pub(crate) auth_token: AuthTokenFlagValue,
+    pub auth_token: AuthTokenFlagValue,
     /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
     /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
-    pub(crate) tls: [Option<CertificateSource>; 2],
+    pub tls: [Option<CertificateSource>; 2],
     /// Requirements on the certificates of clients and of peers, in that order.
-    pub(crate) certificate_policies: [CertificatePolicy; 2],
+    pub certificate_policies: [CertificatePolicy; 2],
     /// Certificate and key for connections to other members, if they differ from those of the peer listener.
-    pub(crate) peer_client_files: Option<(PathBuf, PathBuf)>,
+    pub peer_client_files: Option<(PathBuf, PathBuf)>,
     /// Whether this member connects to its peers over TLS.
-    pub(crate) peers_use_tls: bool,
+    pub peers_use_tls: bool,
     /// TLS versions and cipher suites for both client and peer connections.
-    pub(crate) tls_rules: TlsVersionsAndCipherSuites,
-    pub(crate) data_dir: PathBuf,
+    pub tls_rules: TlsVersionsAndCipherSuites,
+    pub data_dir: PathBuf,
     /// Directory of etcd's write-ahead log, if it is not in the data directory.
-    pub(crate) etcd_wal_dir: Option<PathBuf>,
+    pub etcd_wal_dir: Option<PathBuf>,
     /// Log level, format and outputs.
-    pub(crate) log: LogSettings,
+    pub log: LogSettings,
     /// TLS flags that were given but have no effect, because no URL uses `https://`.
-    pub(crate) unused_tls_flags: Vec<&'static str>,
+    pub unused_tls_flags: Vec<&'static str>,
 }
 
 impl ServerSettings {
     /// Returns the TLS files for outgoing connections to other members. They are the peer listener's files, `listener`,
     /// except that a separately configured client certificate and key take precedence.
-    pub(crate) fn outgoing_peer_files(&self, listener: &TlsFiles) -> TlsFiles {
+    pub fn outgoing_peer_files(&self, listener: &TlsFiles) -> TlsFiles {
         let mut files = listener.clone();
         if let Some(separate) = self.peer_client_files.clone() {
             (files.certificate, files.key) = separate;
@@ -312,7 +322,7 @@ impl Args {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
-    pub(crate) fn settings(self, cpus: usize) -> Result<ServerSettings, ArgsError> {
+    pub fn settings(self, cpus: usize) -> Result<ServerSettings, ArgsError> {
         let name = self.cluster.name()?.to_owned();
         let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
         if election < 5 * heartbeat {

@@ -2,11 +2,11 @@
 //!
 //! A finding is only a warning, because the other side may trust a different CA than this member does.
 
-use crate::args::{CertificateSource, ServerSettings};
 use gatehouse::config::{OptionalMemberConfig, UnixSocket};
-use gatehouse::platform::{
+use gatehouse::internal::platform::{
     CertificatePolicy, TlsFiles, TlsSide, address_in, unix_socket_host, unix_socket_path,
 };
+use gatehouse_args::{CertificateSource, ServerSettings};
 use std::net::SocketAddr;
 
 /// Logs a warning for each problem with the member's own or trusted certificates.

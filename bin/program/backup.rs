@@ -4,7 +4,7 @@ use super::error::ProgramError;
 use super::output::print_line;
 use super::status::format_status;
 use super::{restore, save};
-use crate::args::commands::backup::SnapshotCommand;
+use gatehouse_args::commands::backup::SnapshotCommand;
 
 pub(super) fn run(command: SnapshotCommand) -> Result<(), ProgramError> {
     match command {

@@ -3,8 +3,8 @@
 mod json;
 mod outputs;
 
-use crate::args::log::{LogFormat, LogLevel, LogSettings, SERVER_TARGET};
-use gatehouse::platform::protocol_error_layer;
+use gatehouse::internal::platform::protocol_error_layer;
+use gatehouse_args::log::{LogFormat, LogLevel, LogSettings, SERVER_TARGET};
 use json::JsonLogFormat;
 use outputs::LogSinks;
 use tracing_subscriber::filter::{LevelFilter, Targets};
