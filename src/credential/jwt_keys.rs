@@ -135,13 +135,16 @@ pub(super) fn unused_private_blocks(text: &[u8]) -> Option<String> {
 type KeyPair = (PrivateKey, Vec<u8>);
 
 fn read_rsa(block: &Pem) -> Result<KeyPair, String> {
-    let pair = match block.tag() {
-        "RSA PRIVATE KEY" => RsaKeyPair::from_der(block.contents()),
-        _ => RsaKeyPair::from_pkcs8(block.contents()),
+    let (pair, pkcs1) = if block.tag() == "RSA PRIVATE KEY" {
+        let pair = RsaKeyPair::from_der(block.contents()).map_err(message)?;
+        (pair, block.contents())
+    } else {
+        let pair = RsaKeyPair::from_pkcs8(block.contents()).map_err(message)?;
+        let wrapped = PrivateKeyInfoRef::try_from(block.contents()).map_err(message)?;
+        (pair, wrapped.private_key.as_bytes())
     };
-    let public = pair.map_err(message)?.public_key().as_ref().to_vec();
-    let key = EncodingKey::from_rsa_pem(pem::encode(block).as_bytes()).map_err(message)?;
-    Ok((PrivateKey::Other(key), public))
+    let key = EncodingKey::from_rsa_der(pkcs1);
+    Ok((PrivateKey::Other(key), pair.public_key().as_ref().to_vec()))
 }
 
 fn read_ecdsa(kind: JwtKeyType, block: &Pem) -> Result<KeyPair, String> {

@@ -96,7 +96,7 @@ fn sign_with(header: &Value, claims: &Value, key: &EncodingKey, method: Algorith
 }
 
 fn sign(header: &Value, claims: &Value) -> String {
-    let key = EncodingKey::from_ed_pem(data!("ed25519.key").as_bytes()).unwrap();
+    let key = EncodingKey::from_ed_der(pem::parse(data!("ed25519.key")).unwrap().contents());
     sign_with(header, claims, &key, Algorithm::EdDSA)
 }
 

@@ -67,7 +67,9 @@ pub use proposal::ProposalOutcome;
 pub(crate) use proposal::WritePermits;
 pub(crate) use root_password::reset_root_password;
 pub use snapshot::offline_backup::{back_up, back_up_read_only};
-pub use snapshot::restore::{RestoredMemberConfig, restore, restore_etcd_member};
+#[cfg(not(simulated))]
+pub use snapshot::restore::restore_etcd_member;
+pub use snapshot::restore::{RestoredMemberConfig, restore};
 pub use snapshot::stored_state::stored_state;
 pub use view::{NodeStatus, ReadView};
 pub use watch::{OpenWatches, WatchStream, WatchUpdate};

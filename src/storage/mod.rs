@@ -35,6 +35,7 @@ pub use check::{DataDirCheckError, DataDirSummary, ReadOnlyStore, check_data_dir
 pub use error::StorageError;
 pub use reader::KvValueReader;
 pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};
+#[cfg(any(test, not(simulated)))]
 pub use snapshot::backup::{
     EtcdDataDirOrigin, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
     WalReplayOptions,

@@ -2,6 +2,7 @@
 //! such a panic as corruption of its store.
 
 use super::StorageError;
+use std::any::Any;
 use std::ops::{Deref, DerefMut};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,13 +45,15 @@ impl StoreHealth {
                 "the database is unusable after an earlier failure",
             ));
         }
-        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-            self.poison();
-            let text = panic.downcast_ref::<String>().map(String::as_str);
-            let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-            let cause = text.unwrap_or("a panic");
-            Err(StorageError::damaged_database("has a damaged page", &cause))
-        })
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| Err(self.poison_after(panic)))
+    }
+
+    fn poison_after(&self, panic: Box<dyn Any + Send>) -> StorageError {
+        self.poison();
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        let cause = text.unwrap_or("a panic");
+        StorageError::damaged_database("has a damaged page", &cause)
     }
 
     /// Marks the store as poisoned, which means unusable. Afterwards, nothing more is read from the database or written

@@ -36,7 +36,8 @@ use request_memory::{CallMemory, ReservingService, decoded_overhead};
 use std::sync::Arc;
 use token::{token_header, token_text};
 use tokio::time::Instant;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::metadata::MetadataMap;
+use tonic::{Extensions, Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
 /// Number of bytes by which an incoming gRPC message may exceed `max_request_bytes`. The margin exists because
@@ -84,17 +85,21 @@ pub(super) fn router(api: Arc<Api>) -> RequestRouter {
 
 /// Extracts the request id, the credentials and the options from a request.
 fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
-    let metadata = request.metadata();
+    read_metadata(request.metadata(), request.extensions())
+}
+
+/// The part of [`call_metadata`] that is compiled only once, and not for each type of request.
+fn read_metadata(metadata: &MetadataMap, extensions: &Extensions) -> CallMetadata {
     let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
     let token = token_header(metadata.as_ref()).map(|value| token_text(value).to_owned());
-    let memory = request.extensions().get::<CallMemory>();
+    let memory = extensions.get::<CallMemory>();
     CallMetadata {
         request_bytes: memory.map_or(0, CallMemory::bytes),
         memory: memory.map(CallMemory::guard),
         id: text("x-request-id").map(ToOwned::to_owned),
         token,
-        certificate: request.extensions().get::<CommonName>().cloned(),
-        has_nameless_certificate: request.extensions().get::<NamelessCertificate>().is_some(),
+        certificate: extensions.get::<CommonName>().cloned(),
+        has_nameless_certificate: extensions.get::<NamelessCertificate>().is_some(),
         needs_leader: text(LEADER_KEY) == Some("true"),
         is_before_3_6: matches!(text(CLIENT_VERSION_KEY), Some("3.4" | "3.5")),
         library: match text("user-agent").unwrap_or_default() {
@@ -104,11 +109,11 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
             }
             _ => ClientLibrary::Other,
         },
-        is_extra: request.extensions().get::<ExtraCall>().is_some(),
-        client_deadline: CallTimeout::of(request.extensions())
+        is_extra: extensions.get::<ExtraCall>().is_some(),
+        client_deadline: CallTimeout::of(extensions)
             .and_then(|limit| Instant::now().checked_add(limit)),
-        origin: call_origin(request.extensions()),
-        connection: ConnectionId::of(request.extensions()),
+        origin: call_origin(extensions),
+        connection: ConnectionId::of(extensions),
     }
 }
 
@@ -125,7 +130,7 @@ fn reserve_decoded<M: 'static>(request: &Request<M>) -> Result<(), Status> {
 
 /// Returns the client address and the protocol of a call, for the audit log. The JSON gateway attaches both to the
 /// requests that it forwards. Any other request comes directly from a gRPC client.
-fn call_origin(extensions: &tonic::Extensions) -> ClientAddressAndProtocol {
+fn call_origin(extensions: &Extensions) -> ClientAddressAndProtocol {
     let forwarded = extensions.get::<ClientAddressAndProtocol>().cloned();
     forwarded.unwrap_or_else(|| ClientAddressAndProtocol {
         client: extensions.get::<ClientAddress>().cloned(),

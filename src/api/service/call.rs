@@ -245,23 +245,17 @@ impl CallContext {
         }
     }
 
-    /// Logs the outcome of the call, and attaches the request id to an error.
+    pub(super) fn log_success(&self) {
+        let user = self.user.get().map(UserName::as_str).unwrap_or_default();
+        debug!(rpc = self.rpc, user, request_id = self.id, "call succeeded");
+    }
+
+    /// Logs that the call has failed, and attaches the request id to the error.
     ///
     /// An internal error needs a request id so that an operator can find it in the log. If the client sent none,
     /// `generate_id` is called to create one.
-    pub(super) fn finish<R>(
-        &self,
-        result: Result<R, ApiError>,
-        generate_id: impl FnOnce() -> u64,
-    ) -> Result<R, CallFailure> {
+    pub(super) fn fail(&self, error: ApiError, generate_id: impl FnOnce() -> u64) -> CallFailure {
         let user = self.user.get().map(UserName::as_str).unwrap_or_default();
-        let error = match result {
-            Ok(message) => {
-                debug!(rpc = self.rpc, user, request_id = self.id, "call succeeded");
-                return Ok(message);
-            }
-            Err(error) => error,
-        };
         let mut request_id = self.id.clone();
         if error.is_internal() {
             if request_id.is_empty() {
@@ -271,6 +265,6 @@ impl CallContext {
         } else {
             debug!(rpc = self.rpc, user, request_id, %error, "call rejected");
         }
-        Err(CallFailure { error, request_id })
+        CallFailure { error, request_id }
     }
 }

@@ -180,12 +180,18 @@ impl Api {
         call: &CallContext,
         result: Result<R, ApiError>,
     ) -> Result<R, CallFailure> {
-        if let Err(error) = &result {
-            self.warn_about_inactive_role(call, error);
-            self.warn_about_unknown_certificate(call, error);
-        }
-        self.audit_end(call.audit(), result.as_ref().err());
-        call.finish(result, || self.node.next_request_id())
+        let response = result.map_err(|error| self.fail(call, error))?;
+        self.audit_end(call.audit(), None);
+        call.log_success();
+        Ok(response)
+    }
+
+    /// The part of [`Api::finish`] that is compiled only once, and not for each type of response.
+    fn fail(&self, call: &CallContext, error: ApiError) -> CallFailure {
+        self.warn_about_inactive_role(call, &error);
+        self.warn_about_unknown_certificate(call, &error);
+        self.audit_end(call.audit(), Some(&error));
+        call.fail(error, || self.node.next_request_id())
     }
 
     /// Logs why a call of `user` was denied. A client can repeat the call at will, so the rate is limited.

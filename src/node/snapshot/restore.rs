@@ -5,7 +5,7 @@ use crate::node::failure::MemberError;
 use crate::node::open_store::{initial_members, open_as};
 use crate::platform::{Disk, blocking};
 use crate::state::{MemberRecord, Version};
-use crate::storage::{BackupFile, DatabaseCommitCounter, EtcdMembership};
+use crate::storage::{BackupFile, DatabaseCommitCounter};
 use std::io::{Read, Seek};
 
 /// Configuration of a member that is restored from a backup: its member id, and the id and the initial members of its
@@ -45,9 +45,10 @@ pub async fn restore(
 ///
 /// # Errors
 /// Returns the errors of [`restore`].
+#[cfg(not(simulated))]
 pub async fn restore_etcd_member(
     name: &str,
-    etcd: &EtcdMembership,
+    etcd: &crate::storage::EtcdMembership,
     disk: &Disk,
     backup: BackupFile<impl Read + Seek + Send>,
 ) -> Result<(), MemberError> {

@@ -107,7 +107,7 @@ fn externally_signed_jwt_stays_valid_when_auth_is_enabled_later() {
         gatehouse::internal::credential::jwt::install_crypto_provider();
         let sign = |revision: u64| {
             let key = std::fs::read(format!("{KEYS}/p256.key")).unwrap();
-            let key = jsonwebtoken::EncodingKey::from_ec_pem(&key).unwrap();
+            let key = jsonwebtoken::EncodingKey::from_ec_der(pem::parse(key).unwrap().contents());
             let claims = serde_json::json!({ "username": "root", "revision": revision });
             let header = jsonwebtoken::Header::new(jsonwebtoken::Algorithm::ES256);
             jsonwebtoken::encode(&header, &claims, &key).unwrap()

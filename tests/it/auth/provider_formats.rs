@@ -19,7 +19,7 @@ fn test_data(name: &str) -> String {
 /// Returns a token for alice, without `iss`, that is at most three bytes shorter than `size`.
 fn token_of_size(size: usize) -> String {
     gatehouse::internal::credential::jwt::install_crypto_provider();
-    let key = EncodingKey::from_ed_pem(test_data("ed25519.key").as_bytes()).unwrap();
+    let key = EncodingKey::from_ed_der(pem::parse(test_data("ed25519.key")).unwrap().contents());
     let sign = |filler: usize| {
         let claims = json!({ "sub": "alice", "aud": ["etcd"], "exp": u32::MAX, "groups": "~".repeat(filler) });
         jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap()

@@ -64,7 +64,7 @@ async fn read_with_claims(fixture: &AuthFixture, change: impl Fn(&mut Value)) ->
     let mut claims: Value = serde_json::from_slice(&claims).unwrap();
     change(&mut claims);
     let key = std::fs::read(format!("{KEYS}/rsa.key")).unwrap();
-    let key = jsonwebtoken::EncodingKey::from_rsa_pem(&key).unwrap();
+    let key = crate::pki::rsa_signing_key(&key);
     let header = jsonwebtoken::Header::new(jsonwebtoken::Algorithm::RS256);
     gatehouse::internal::credential::jwt::install_crypto_provider();
     let token = jsonwebtoken::encode(&header, &json!(claims), &key).unwrap();

@@ -191,3 +191,10 @@ pub(crate) fn wait_for_log(member: &GatehouseMember, texts: &[&str]) {
         member.log().lines().any(has_all).then_some(())
     });
 }
+
+/// Reads an RSA key in PKCS#8 and PEM, for signing JWTs.
+pub(crate) fn rsa_signing_key(text: &[u8]) -> jsonwebtoken::EncodingKey {
+    let block = pem::parse(text).unwrap();
+    let wrapped = p521::pkcs8::PrivateKeyInfoRef::try_from(block.contents()).unwrap();
+    jsonwebtoken::EncodingKey::from_rsa_der(wrapped.private_key.as_bytes())
+}

@@ -160,7 +160,7 @@ where
                 watch.audit.decided_in(&view.state);
                 self.api.audit_end(&watch.audit, Some(&error));
             }
-            call.finish(Err(error), || self.api.node.next_request_id())
+            Err(call.fail(error, || self.api.node.next_request_id()))
         })
     }
 

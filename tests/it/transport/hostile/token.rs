@@ -76,7 +76,7 @@ impl MalformedTokenPool {
 fn unusual_jwts() -> Vec<String> {
     gatehouse::internal::credential::jwt::install_crypto_provider();
     let read = |name: &str| std::fs::read(format!("{KEYS}/{name}")).unwrap();
-    let signing_key = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
+    let signing_key = crate::pki::rsa_signing_key(&read("rsa.key"));
     // Algorithm confusion: a verifier that trusts the token's `alg` would use the public key as an HMAC secret.
     let public = EncodingKey::from_secret(&read("rsa.pub")).unwrap();
     let valid = json!({ "username": "root", "revision": 1 });
