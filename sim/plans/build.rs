@@ -34,6 +34,9 @@ fn main() -> io::Result<()> {
             files = toml_files(&directory)?;
         }
         lists += &embed(&name, &files);
+        if name == "BUILT_IN" {
+            lists += &list_folders(&files);
+        }
     }
     let out = env::var_os("OUT_DIR").ok_or_else(|| {
         io::Error::other("OUT_DIR is not set; run the build script through cargo")
@@ -54,6 +57,18 @@ fn embed(name: &str, files: &[PathBuf]) -> String {
         let stem = file.file_stem().unwrap_or_default().display();
         let file = file.display();
         let _ = writeln!(list, "    (r#\"{stem}\"#, include_str!(r#\"{file}\"#)),");
+    }
+    list + "];\n"
+}
+
+/// Returns the definition of a constant with the stem and the folder of each of `files`.
+fn list_folders(files: &[PathBuf]) -> String {
+    let mut list = "const BUILT_IN_FOLDERS: &[(&str, &str)] = &[\n".to_owned();
+    for file in files {
+        let stem = file.file_stem().unwrap_or_default().display();
+        let folder = file.parent().and_then(Path::file_name);
+        let folder = folder.unwrap_or_default().display();
+        let _ = writeln!(list, "    (r#\"{stem}\"#, r#\"{folder}\"#),");
     }
     list + "];\n"
 }

@@ -198,7 +198,7 @@ impl<'r> RunSummary<'r> {
 }
 
 /// One row of the results table: totals over all runs with the same scenario and the same planted bug.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct ResultsRow {
     name: String,
     seeds: u64,
@@ -215,8 +215,10 @@ pub(crate) struct ResultsTable {
     /// Whether the table's time columns show CPU time instead of elapsed time.
     shows_cpu_time: bool,
     rows: Vec<ResultsRow>,
-    /// The lines to print below some rows, by the name of the row.
+    /// The lines to print below some rows, by the name of the row. These rows come last.
     pub(crate) captions: BTreeMap<String, String>,
+    /// The folders of some scenarios, by the name of the row. Those that pass share one row for each folder.
+    pub(crate) folders: BTreeMap<String, &'static str>,
     marks: CoverageCounts,
     /// Number of runs whose verdict was not "ok".
     pub(crate) failed: u64,
@@ -245,13 +247,15 @@ impl ResultsTable {
             });
             self.rows.len() - 1
         });
-        let row = &mut self.rows[position];
-        row.seeds += 1;
-        *row.verdicts.entry(run.verdict.word()).or_default() += 1;
+        self.rows[position].add(&ResultsRow {
+            name: String::new(),
+            seeds: 1,
+            verdicts: BTreeMap::from([(run.verdict.word(), 1)]),
+            ops: run.ops,
+            virtual_time: run.virtual_time,
+            wall: run.wall_time / jobs,
+        });
         self.failed += u64::from(run.verdict != VerdictKind::Ok);
-        row.ops = row.ops.saturating_add(run.ops);
-        row.virtual_time = row.virtual_time.saturating_add(run.virtual_time);
-        row.wall = row.wall.saturating_add(run.wall_time / jobs);
         for (name, count) in run.relevant_marks() {
             let total = self.marks.entry(name.clone()).or_default();
             *total = total.saturating_add(*count);
@@ -284,11 +288,30 @@ impl ResultsTable {
         missed.map(|(name, _)| name.as_str()).collect()
     }
 
+    /// Returns the rows to print: those of the folders, those of other scenarios, and then those with a caption.
+    fn printed_rows(&self) -> Vec<ResultsRow> {
+        let mut folders: BTreeMap<&str, ResultsRow> = BTreeMap::new();
+        let mut others = Vec::new();
+        for row in &self.rows {
+            let has_passed = row.verdicts.keys().eq([&VerdictKind::Ok.word()]);
+            match self.folders.get(&row.name).filter(|_| has_passed) {
+                Some(folder) => folders.entry(folder).or_default().add(row),
+                None => others.push(row.clone()),
+            }
+        }
+        others.sort_by_key(|row| self.captions.contains_key(&row.name));
+        let folders = folders.into_iter().map(|(folder, row)| ResultsRow {
+            name: format!("{folder}/"),
+            ..row
+        });
+        folders.chain(others).collect()
+    }
+
     /// Prints the table. If `show_missed` is true, also lists the coverage points (rare situations that the simulator
     /// counts) and the delay injection points that no run reached.
     pub(crate) fn print(&self, out: &mut impl Write, show_missed: bool) -> io::Result<()> {
-        let width = self
-            .rows
+        let rows = self.printed_rows();
+        let width = rows
             .iter()
             .map(|row| row.name.len())
             .chain([8])
@@ -299,7 +322,7 @@ impl ResultsTable {
             true => ("cpu", "seeds/cpu-min"),
         };
         let rate_width = rate_heading.len();
-        let verdicts: Vec<String> = self.rows.iter().map(ResultsRow::verdicts).collect();
+        let verdicts: Vec<String> = rows.iter().map(ResultsRow::verdicts).collect();
         let verdicts_width = verdicts
             .iter()
             .map(String::len)
@@ -311,7 +334,7 @@ impl ResultsTable {
             "{:width$}  {:>6}  {:verdicts_width$}  {:>8}  {:>10}  {:>8}  {}",
             "scenario", "seeds", "verdicts", "calls", "virtual", time_heading, rate_heading
         )?;
-        for (row, verdicts) in self.rows.iter().zip(&verdicts) {
+        for (row, verdicts) in rows.iter().zip(&verdicts) {
             writeln!(
                 out,
                 "{:width$}  {:>6}  {verdicts:verdicts_width$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>rate_width$.0}",
@@ -342,6 +365,16 @@ impl ResultsTable {
 }
 
 impl ResultsRow {
+    fn add(&mut self, other: &ResultsRow) {
+        self.seeds += other.seeds;
+        for (word, count) in &other.verdicts {
+            *self.verdicts.entry(word).or_default() += count;
+        }
+        self.ops = self.ops.saturating_add(other.ops);
+        self.virtual_time = self.virtual_time.saturating_add(other.virtual_time);
+        self.wall = self.wall.saturating_add(other.wall);
+    }
+
     fn verdicts(&self) -> String {
         self.verdicts
             .iter()

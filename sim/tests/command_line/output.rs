@@ -31,36 +31,53 @@ fn run_and_explore_name_the_parts_that_tested_nothing() {
 }
 
 #[test]
-fn run_of_all_scenarios_begins_with_the_races_and_ends_with_the_total() {
+fn run_of_all_scenarios_has_a_row_for_each_folder_and_ends_with_the_races() {
     let directory = tempfile::tempdir().unwrap();
     let scenarios = directory.path().join("scenarios");
     create_dir(&scenarios).unwrap();
-    write(scenarios.join("a.toml"), "version = 1\nname = 'a'").unwrap();
     write(
         scenarios.join("b.toml"),
         include_str!("../../../scenarios/races/race-login.toml"),
     )
     .unwrap();
-    let text = stdout(
-        &command(directory.path(), &["run"])
-            .current_dir(&directory)
-            .output()
-            .unwrap(),
-    );
-    let [_, row, why, .., next, total] = Vec::from_iter(text.lines())[..] else {
+    // The last two have the names of built-in scenarios in the folder `cluster`.
+    for name in ["mine", "single-member", "power-cuts"] {
+        write_put_plan(&scenarios, name, "ok", "cluster.members = 1");
+    }
+    let run_all = |arguments: &[&str]| {
+        let mut command = command(directory.path(), arguments);
+        stdout(&command.current_dir(&directory).output().unwrap())
+    };
+    let rows = |text: &str| -> Vec<String> {
+        let table = text.lines().skip_while(|it| !it.starts_with("scenario "));
+        let rows = table.filter(|line| line.contains(" s  "));
+        let start = |row: &str| Vec::from_iter(row.split_whitespace().take(4)).join(" ");
+        rows.map(start).collect()
+    };
+    let text = run_all(&["run"]);
+    let expected = ["cluster/ 2 ok 2", "mine 1 ok 1", "race-login 1 ok 1"];
+    assert_eq!(rows(&text), expected, "{text}");
+    let [.., next, total] = Vec::from_iter(text.lines())[..] else {
         panic!("{text}");
     };
-    assert!(
-        row.starts_with("race-login") && why.contains("old password"),
-        "{text}"
-    );
-    assert_eq!(total, "ok: 2 runs, 10 auth decisions checked");
+    assert_has(&text, &["old password"]);
     assert_has(next, &["explore race-login"]);
-    write_put_plan(&scenarios, "c", "denied", "cluster.members = 1");
-    let failed = command(directory.path(), &["run"])
-        .current_dir(&directory)
-        .output();
-    let text = stdout(&failed.unwrap());
+    assert_eq!(total, "ok: 4 runs, 10 auth decisions checked");
+    assert_eq!(
+        rows(&run_all(&["run", "power-cuts"])),
+        ["power-cuts 1 ok 1"]
+    );
+    assert_eq!(run_all(&["run", "--format", "json"]).lines().count(), 4);
+
+    write_put_plan(&scenarios, "power-cuts", "denied", "cluster.members = 1");
+    let text = run_all(&["run"]);
+    let expected = [
+        "cluster/ 1 ok 1",
+        "mine 1 ok 1",
+        "power-cuts 1 violation 1",
+        "race-login 1 ok 1",
+    ];
+    assert_eq!(rows(&text), expected, "{text}");
     assert!(!text.contains("explore race-login"), "{text}");
 }
 

@@ -9,8 +9,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 // Defines `BUILT_IN`, `BUILT_IN_FOUND` and `BUILT_IN_ETCD`: the name and text of each scenario, of each plan that found a
-// real bug, and of each plan for a bug of etcd. It also defines `OTHER_FOLDERS`. See the build script.
+// real bug, and of each plan for a bug of etcd. It also defines `BUILT_IN_FOLDERS` and `OTHER_FOLDERS`. See the
+// build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
+
+/// The folders of the built-in scenarios.
+const TOPICS: [&str; 8] = [
+    "auth",
+    "cluster",
+    "data",
+    "load",
+    "mirror",
+    "races",
+    "sequences",
+    "v2",
+];
 
 /// A scenario (a stored test plan), with the file that it came from.
 #[derive(Clone, Debug)]
@@ -152,6 +165,15 @@ pub fn text_of(name: &str) -> Option<String> {
 /// Returns the plan of the built-in scenario called `name`, which may also be one of those in `scenarios/found`.
 pub fn built_in(name: &str) -> Option<Arc<Plan>> {
     Some(parse_built_in(&(name, &text_of(name)?)).ok()?.plan)
+}
+
+/// Returns the folder of the built-in scenario called `name`, or `None` if the scenario is the user's own.
+pub fn topic_of(name: &str) -> Option<&'static str> {
+    let source = source_directory();
+    TOPICS.into_iter().find(|topic| match &source {
+        Some(root) => root.join(topic).join(format!("{name}.toml")).is_file(),
+        None => BUILT_IN_FOLDERS.contains(&(name, topic)),
+    })
 }
 
 fn all_built_in() -> impl Iterator<Item = &'static (&'static str, &'static str)> {

@@ -22,7 +22,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The races that the README introduces. They come first in a run of all scenarios.
+/// The races that the README introduces. In a run of all scenarios, they run first and are listed last.
 const RACES: [&str; 4] = [
     "race-login",
     "race-stale-follower",
@@ -154,6 +154,10 @@ pub(crate) fn execute(
     report.is_overview = !may_be_edited;
     report.table.captions = races
         .map(|it| (it.plan.name.clone(), it.plan.why.clone()))
+        .collect();
+    report.table.folders = (scenarios.iter())
+        .filter(|it| report.is_overview && rank(it).is_none())
+        .filter_map(|it| Some((it.plan.name.clone(), scenarios::topic_of(&it.plan.name)?)))
         .collect();
     let (interrupt, mut evidence) = (InterruptFlag::install()?, Evidence::default());
     let (mut stored, mut runs, mut auth_decisions) = (Ok(()), 0, 0);
