@@ -59,9 +59,9 @@ fn trials(arguments: &mut Arguments) -> Result<Vec<Trial>, Box<dyn Error>> {
         let runs = CleanRuns::of(scenario);
         trials.extend(passing_tests(scenario, seeds, &runs));
         trials.extend(bug_detection_tests(scenario));
-        // The mirror's scenarios with a single seed put it under heavy load, and its others cover the same code.
-        let is_slow = scenario.plan.mirror.is_some() && scenario.plan.seeds.len() == 1;
-        if thorough(!is_slow, true) {
+        // The nightly run repeats the other topics too. A user's own scenario has no topic.
+        let topic = scenarios::topic_of(&scenario.plan.name);
+        if thorough(matches!(topic, None | Some("races" | "auth" | "v2")), true) {
             trials.push(determinism_and_secrets_test(scenario, runs));
         }
     }

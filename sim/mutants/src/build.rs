@@ -30,7 +30,7 @@ pub(crate) const SIMULATOR: BuildRecipe = BuildRecipe {
 /// The simulator with all planted bugs, and without mechanical mutants.
 const ALL_BUGS: BuildRecipe = BuildRecipe {
     directory: "target/mutants/bugs",
-    arguments: "-p gatehouse-sim --features=all-bugs --bin gatehouse-sim",
+    arguments: "-p gatehouse-sim -p gatehouse-madsim --features=all-bugs --bin gatehouse-sim",
     target: "gatehouse-sim",
 };
 
@@ -102,6 +102,8 @@ pub(crate) fn tests_with_bugs(root: &Path) -> Result<Command, MutantsError> {
             "test",
             "-p",
             "gatehouse-sim",
+            "-p",
+            "gatehouse-madsim",
             "--features=all-bugs",
             "--target-dir",
         ])

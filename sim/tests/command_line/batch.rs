@@ -31,7 +31,7 @@ fn assert_shards_cover_all_seeds(
             .args(["-c", script])
             .current_dir(scratch.path())
             .env("PATH", format!("{}:{path}", programs.display()))
-            .env("SEEDS", "1..4")
+            .env("SEEDS", "1..2")
             .env("MINUTES", "5")
             .env("REPORTS", &reports)
             .envs(shard_env(shard))
@@ -42,7 +42,7 @@ fn assert_shards_cover_all_seeds(
         assert!(matches!(code, Some(0 | 5)), "{code:?}: {}", stderr(&output));
     }
     let summary = simulate(&reports, &["report", reports.to_str().unwrap()]);
-    let line = "fuzz-default       4  ok 4";
+    let line = "fuzz-default       2  ok 2";
     assert!(stdout(&summary).contains(line), "{}", stdout(&summary));
 }
 

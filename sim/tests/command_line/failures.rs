@@ -1,7 +1,7 @@
 //! Tests that every command describes a failure in the same way, and that what it prints works as an argument.
 
 use super::plan_results::write_put_plan;
-use super::reports::{assert_has, run_line};
+use super::program::{assert_has, run_line};
 use super::{json_lines, stdout};
 use std::collections::BTreeSet;
 use std::fs::read_to_string;

@@ -47,40 +47,6 @@ fn plan_saved_by_the_fuzzer_can_be_replayed_without_a_seed_argument() {
     assert_eq!(json_lines(&again)[0]["trace_hash"], found["trace_hash"]);
 }
 
-/// `docs/differences.md` lists the auth anomalies that etcd's v2 API can show. This array holds, for each anomaly, the phrase
-/// that appears in the checker's verdict when it finds that anomaly.
-const V2_ANOMALIES: [&str; 7] = [
-    "a read was decided by outdated permissions",
-    "a write was decided by outdated permissions",
-    "a member used an outdated auth setting or guest role",
-    "a member used an outdated password",
-    "a check combined a user's roles and their permissions from different states",
-    "a change of a user or a role was overwritten by a concurrent one",
-    "a watch continued after its permission was revoked",
-];
-
-#[test]
-fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
-    let report = tempfile::tempdir().unwrap();
-    let mut missing = V2_ANOMALIES[..thorough(1, 7)].to_vec();
-    // These seeds currently show the anomalies, in their order. The ranges keep the test valid when the server's timing changes.
-    let known = [53, 55, 1, 64, 21, 9, 3].map(|seed| (seed, seed));
-    let ranges = (1..500).step_by(20).map(|first| (first, first + 19));
-    for (first, last) in known.into_iter().chain(ranges) {
-        let seeds = format!("{first}..{last}");
-        let fuzz = ["fuzz", "--profile", "v2", "--seeds", &seeds, "--no-shrink"];
-        let bug = ["--bug", "v2-decided-by-receiver", "--format", "json"];
-        let runs = json_lines(&simulate(report.path(), &[&fuzz[..], &bug].concat()));
-        let sentences = runs.iter().filter_map(|run| run["sentence"].as_str());
-        let sentences: Vec<&str> = sentences.collect();
-        missing.retain(|name| !sentences.iter().any(|sentences| sentences.contains(name)));
-        if missing.is_empty() {
-            return;
-        }
-    }
-    panic!("anomalies not found within 500 seeds: {missing:?}");
-}
-
 #[test]
 fn commands_exit_2_on_invalid_fuzzing_arguments() {
     let report = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
 //! Tests that a failure is kept, can be passed on, and counts until it has passed.
 
 use super::plan_results::write_put_plan;
-use super::reports::{assert_has, run_line, with_members};
+use super::program::{assert_has, run_line};
 use super::{command, json_lines, simulate, stderr, stdout};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{read_to_string, write};
@@ -101,7 +101,7 @@ fn pass_of_one_plan_hides_no_failure_of_another_with_its_name() {
 #[test]
 fn search_of_one_plan_hides_no_undecided_search_of_another_with_its_name() {
     let report = tempfile::tempdir().unwrap();
-    let plan = with_members(report.path(), "race-restart", 1);
+    let plan = write_put_plan(report.path(), "mine", "ok", "cluster.members = 1");
     let late_fault = "[[fault]]\nkind = 'crash'\nmember = 1\nat_ms = 100000\nfor_ms = 10";
     let (text, other) = (
         read_to_string(&plan).unwrap(),
@@ -250,12 +250,12 @@ fn sigterm_keeps_the_results() {
     for (line, code, result) in [
         ("run race-login --seeds 1..9999", 5, "\nundecided: "),
         (
-            "fuzz --profile mirror --minutes 5",
+            "fuzz --profile v2 --minutes 5",
             0,
             "\nok: interrupted after ",
         ),
         (
-            "fuzz --profile mirror --minutes 5 --bug lock-key-stays",
+            "fuzz --profile v2 --minutes 5 --bug lock-key-stays",
             5,
             "\nundecided: interrupted after ",
         ),
@@ -275,7 +275,7 @@ fn sigterm_keeps_the_results() {
             5,
             "undecided: interrupted after ",
         ),
-        ("matrix", 5, "\nundecided: interrupted after "),
+        ("matrix put", 5, "\nundecided: interrupted after "),
         ("explore race-login --delays 3", 5, "--resume continues"),
         (
             "shrink token-lag --bug token-activation-lag",

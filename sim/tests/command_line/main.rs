@@ -12,53 +12,17 @@ mod kept_failures;
 mod matrix;
 mod output;
 mod plan_results;
+#[path = "../program/mod.rs"]
+mod program;
 mod reports;
 mod searches;
 #[path = "../size/mod.rs"]
 mod size;
 mod version;
 
+use program::{assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::path::Path;
-use std::process::{Command, Output};
-
-/// Builds a `gatehouse-sim` command that runs in the repository root. If the subcommand saves histories, it is told to
-/// save them in the directory `report`.
-fn command(report: &Path, arguments: &[&str]) -> Command {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse-sim"));
-    command
-        .args(arguments)
-        .env_remove("RUST_LOG")
-        .env_remove("MADSIM_TEST_SEED")
-        .current_dir(root);
-    if [
-        "run", "replay", "fuzz", "shrink", "why", "explore", "matrix",
-    ]
-    .contains(&arguments[0])
-    {
-        command.arg("--report").arg(report);
-    }
-    command
-}
-
-fn simulate(report: &Path, arguments: &[&str]) -> Output {
-    command(report, arguments).output().unwrap()
-}
-
-fn stdout(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).unwrap()
-}
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8(output.stderr.clone()).unwrap()
-}
-
-fn json_lines(output: &Output) -> Vec<serde_json::Value> {
-    stdout(output)
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect()
-}
+use std::process::Command;
 
 const LOGIN: &str = "scenarios/auth/login-vs-change-password.toml";
 const SINGLE: &str = "scenarios/cluster/single-member.toml";
@@ -176,7 +140,7 @@ fn bugs_command_prints_one_line_per_bug_variant() {
     let report = tempfile::tempdir().unwrap();
     let seeds = size::thorough("1", "1..8");
     let line = format!("bugs authn-changepw-toctou --seeds {seeds} --format json");
-    let output = reports::run_line(report.path(), &line);
+    let output = program::run_line(report.path(), &line);
     assert_eq!(output.status.code(), Some(0));
     let lines = json_lines(&output);
     assert_eq!(lines.len(), 3);
@@ -329,17 +293,6 @@ fn scenarios_command_exports_without_overwriting_modified_files() {
     let reason = "token-lag.toml: File exists (os error 17); it differs from the scenario to export and was not overwritten";
     assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
     assert_eq!(std::fs::read_to_string(&exported).unwrap(), "changed");
-}
-
-fn assert_rejected(report: &Path, arguments: &[&str], reason: &str) {
-    let output = simulate(report, arguments);
-    assert_eq!(output.status.code(), Some(2), "{arguments:?}");
-    assert!(
-        stderr(&output).contains(reason),
-        "{arguments:?}: {}",
-        stderr(&output)
-    );
-    assert_eq!(stdout(&output), "", "{arguments:?}");
 }
 
 #[test]

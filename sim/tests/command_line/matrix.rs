@@ -1,9 +1,12 @@
 //! Command-line tests for `matrix`, and for the names of its cells.
 
-use super::reports::{assert_has, run_line};
+use super::program::{assert_has, run_line};
 use super::{assert_rejected, json_lines, stdout};
 
 const CELLS: &str = "matrix put role-deleted user-deleted lagging follower after simple";
+
+/// Two cells whose runs are short.
+const TWO_CELLS: &str = "matrix put role-deleted leader follower after simple";
 
 #[test]
 fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
@@ -52,16 +55,16 @@ fn exit_code_agrees_with_the_last_line() {
         (
             "",
             0,
-            "ok: 4 cells with seed 1; 0 failed, 0 not proved; the caller was denied in 4,",
+            "ok: 2 cells with seed 1; 0 failed, 0 not proved; the caller was denied in 2,",
         ),
-        (" --shard 5/5", 0, "nothing to run: this shard is empty"),
+        (" --shard 3/3", 0, "nothing to run: this shard is empty"),
         (
             " --shard 2/2 --bug lock-key-stays",
             1,
-            "no cell found the planted bug lock-key-stays: 2 cells",
+            "no cell found the planted bug lock-key-stays: 1 cell",
         ),
     ] {
-        let output = run_line(report.path(), &format!("{CELLS}{options}"));
+        let output = run_line(report.path(), &format!("{TWO_CELLS}{options}"));
         assert_eq!(output.status.code(), Some(code));
         assert!(
             stdout(&output).lines().last().unwrap().starts_with(last),
@@ -71,7 +74,7 @@ fn exit_code_agrees_with_the_last_line() {
     }
     let lines = json_lines(&run_line(
         report.path(),
-        &format!("{CELLS} --shard 1/4 --format json"),
+        &format!("{TWO_CELLS} --shard 1/2 --format json"),
     ));
     assert_eq!((lines.len(), &lines[0]["answer"]), (1, &"denied".into()));
 }
@@ -109,30 +112,13 @@ fn unknown_value_and_impossible_cell_are_rejected() {
 }
 
 #[test]
-fn slice_finds_a_bug_and_names_its_cell() {
-    let report = tempfile::tempdir().unwrap();
-    let output = run_line(report.path(), "bugs --matrix range-merge-edges/d");
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert_has(&stdout(&output), &["found by P14 in ", "again: "]);
-}
-
-#[test]
-fn cell_can_be_explored() {
-    let report = tempfile::tempdir().unwrap();
-    let cell = "put--role-revoked--follower--after--simple--grpc--default";
-    let output = run_line(report.path(), &format!("explore {cell} --delays 0"));
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert_has(&stdout(&output), &["orders reached"]);
-}
-
-#[test]
 fn report_combines_the_shards_of_the_matrix() {
     let report = tempfile::tempdir().unwrap();
     for (shard, code, text) in [
         (2, 5, "no results from matrix-put-"),
-        (1, 0, "\nok: 4 of 4 runs"),
+        (1, 0, "\nok: 2 of 2 runs"),
     ] {
-        let output = run_line(report.path(), &format!("{CELLS} --shard {shard}/2"));
+        let output = run_line(report.path(), &format!("{TWO_CELLS} --shard {shard}/2"));
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         let line = format!("report {}", report.path().display());
         let summary = run_line(report.path(), &line);

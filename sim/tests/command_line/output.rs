@@ -1,7 +1,7 @@
 //! Tests of what the text output says, and of what it leaves out.
 
 use super::plan_results::write_put_plan;
-use super::reports::{assert_has, run_line};
+use super::program::{assert_has, run_line};
 use super::{command, simulate, stderr, stdout};
 use std::fs::{create_dir, write};
 

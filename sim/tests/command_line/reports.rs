@@ -1,47 +1,11 @@
 //! Command-line tests for the explanation of failures, the summary of a campaign, and the wording of help and errors.
 
+use super::program::{assert_has, explore, run_line, without_orders};
 use super::size::thorough;
 use super::{command, json_lines, simulate, stderr, stdout};
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use std::path::Path;
-use std::process::{Command, Output};
-
-pub(super) fn run_line(report: &Path, line: &str) -> Output {
-    simulate(report, &Vec::from_iter(line.split(' ')))
-}
-
-/// Writes a scenario for fewer members into `directory`, and returns its path. Searches of it take much less time.
-pub(super) fn with_members(directory: &Path, scenario: &str, members: u64) -> String {
-    let text = gatehouse_sim::plan::scenarios::text_of(scenario).unwrap();
-    let follower = if members == 1 { "1" } else { "\"follower\"" };
-    let text = text.replace("\"follower\"", follower);
-    let path = directory.join(format!("{scenario}.toml"));
-    let mut plan: gatehouse_sim::plan::Plan = toml::from_str(&text).unwrap();
-    plan.cluster.members = members;
-    std::fs::write(&path, toml::to_string(&plan).unwrap()).unwrap();
-    path.to_str().unwrap().to_owned()
-}
-
-pub(super) fn assert_has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "`{part}` is missing from:\n{text}");
-    }
-}
-
-/// Returns the name and the history of the first failing run that `explore` finds.
-fn explore(report: &Path, options: &str) -> [String; 2] {
-    let output = run_line(report, &format!("explore {options} --format json"));
-    let found = json_lines(&output).remove(0);
-    ["run", "history"].map(|field| found[field].as_str().unwrap().to_owned())
-}
-
-/// Removes the end of the race from the scenario at `path`, so that `explore` tries only delays.
-fn without_orders(path: &str) -> &str {
-    let text = std::fs::read_to_string(path).unwrap();
-    let lines = text.lines().filter(|line| !line.starts_with("until = "));
-    std::fs::write(path, Vec::from_iter(lines).join("\n")).unwrap();
-    path
-}
+use std::process::Command;
 
 #[test]
 fn failing_order_is_explained_by_explore_and_on_its_page() {
@@ -98,91 +62,6 @@ fn scheduled_delay_is_named_by_replay_and_report() {
         );
         assert!(!text.contains("healed"), "{text}");
     }
-}
-
-#[test]
-fn scheduled_delay_is_named_by_why() {
-    let report = tempfile::tempdir().unwrap();
-    let plan = with_members(report.path(), "race-revoked-write", 1);
-    let options = format!("{plan} --bug check-at-api-layer/a");
-    if thorough(false, true) {
-        let why = stdout(&run_line(
-            report.path(),
-            &format!("why {options} --seed 1=skCARcar"),
-        ));
-        assert_has(
-            &why,
-            &[
-                "the race is held to the order skCARcar",
-                "which runs every order",
-            ],
-        );
-    }
-    without_orders(&plan);
-    let [name, _] = explore(report.path(), &options);
-    let line = format!("why {options} --seed {name} --jobs 1");
-    let why = stdout(&run_line(report.path(), &line));
-    assert_has(
-        &why,
-        &[
-            "scheduled cause at",
-            "is delayed by 250 ms",
-            "it had checked the caller earlier",
-            "confirm a fix with `explore --delays 1`",
-        ],
-    );
-    assert!(!why.contains("healed"), "{why}");
-}
-
-#[test]
-fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
-    let report = tempfile::tempdir().unwrap();
-    let read = |name: &str| std::fs::read_to_string(report.path().join(name)).unwrap();
-    run_line(
-        report.path(),
-        "fuzz --seeds 1..4 --profile auth --shard 1/2",
-    );
-    assert_has(
-        &read("index.html"),
-        &[
-            "2 of 2 runs passed",
-            "no results from fuzz-auth-2-of-2",
-            "never reached",
-            "a revoked watch ends",
-        ],
-    );
-    assert!(
-        !read("index.html").contains("claim-expired"),
-        "the profile has no JWTs"
-    );
-    let found = run_line(
-        report.path(),
-        "fuzz --seeds 6..9 --profile auth --bug enabled-flag-lost-on-boot",
-    );
-    run_line(
-        report.path(),
-        "fuzz --seeds 7..9 --profile disk --bug enabled-flag-lost-on-boot",
-    );
-    assert_has(&stdout(&found), &["index.html"]);
-    std::fs::remove_file(report.path().join("index.html")).unwrap();
-    let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
-    assert_eq!(summary.status.code(), Some(5), "coverage is incomplete");
-    for text in [read("index.html"), read("summary.md")] {
-        assert_has(&text, &["9 runs, ", "with the planted bug", " replay "]);
-    }
-    let page = read("index.html");
-    assert_has(
-        &page,
-        &["fuzz-auth-1-of-2.runs.jsonl", "whether auth is enabled"],
-    );
-    let link = page
-        .split("href=\"")
-        .nth(1)
-        .unwrap()
-        .split('"')
-        .next()
-        .unwrap();
-    assert_has(&read(link), &["\"race\":[{"]);
 }
 
 #[test]
@@ -355,15 +234,6 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
         &["failed: 1 of 2 runs failed", "race-token-lag-1.toml:1"],
     );
     assert_has(&read("race-token-lag-1.toml"), &["denied"]);
-}
-
-#[test]
-fn why_names_no_event_if_every_branch_fails_without_a_call() {
-    let report = tempfile::tempdir().unwrap();
-    let plan = with_members(report.path(), "race-restart", 1);
-    let line = format!("why {plan} --bug token-table-volatile --jobs 1");
-    let why = stdout(&run_line(report.path(), &line));
-    assert_has(&why, &["inevitable from the start"]);
 }
 
 #[test]

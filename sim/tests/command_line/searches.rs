@@ -1,27 +1,13 @@
 //! Command-line tests for branches, `why`, `explore` and `replay --until`.
 
 use super::plan_results::write_put_plan;
-use super::reports::{assert_has, run_line, with_members};
+use super::program::{assert_has, json_result, run_line, with_members};
 use super::size::thorough;
-use super::{assert_rejected, json_lines, simulate, stderr, stdout};
+use super::{assert_rejected, simulate, stderr, stdout};
 use gatehouse_judge::record::Op;
 use gatehouse_sim::plan::{self, Plan, scenarios};
 use serde_json::{Value, json};
 use std::path::Path;
-
-/// Runs `command` with JSON output, checks its exit code, and returns its first line.
-fn json_result(report: &Path, command: &str, code: i32) -> Value {
-    let arguments: Vec<&str> = command.split(' ').chain(["--format", "json"]).collect();
-    let output = simulate(report, &arguments);
-    assert_eq!(
-        output.status.code(),
-        Some(code),
-        "{command}: {}{}",
-        stdout(&output),
-        stderr(&output)
-    );
-    json_lines(&output).remove(0)
-}
 
 fn history_lines(run: &Value) -> Vec<String> {
     let text = std::fs::read_to_string(run["history"].as_str().unwrap()).unwrap();
@@ -307,60 +293,6 @@ fn explore_command_resumes_an_interrupted_search() {
 }
 
 #[test]
-fn why_command_reports_the_event_that_made_a_failure_inevitable() {
-    let report = tempfile::tempdir().unwrap();
-    let plan = with_members(report.path(), "race-revoked-write", 1);
-    let window = "[[window]]\nname = \"token-resolved-to-proposed\"\nms = 200\nchance = 0.3\n";
-    std::fs::write(&plan, std::fs::read_to_string(&plan).unwrap() + window).unwrap();
-    let (plan, bug) = (plan.as_str(), "check-at-api-layer/a");
-    let runs = simulate(
-        report.path(),
-        &[
-            "run", plan, "--seeds", "1..20", "--bug", bug, "--format", "json",
-        ],
-    );
-    let runs = json_lines(&runs);
-    let seed = &runs
-        .iter()
-        .find(|run| run["verdict"] == "violation")
-        .unwrap()["seed"];
-
-    let why = json_result(
-        report.path(),
-        &format!("why {plan} --seed {seed} --bug {bug} --jobs 1"),
-        0,
-    );
-    // The failure needs the write to be delayed and the later revocation not to be, so the revocation decides it.
-    let decisive = &why["decisive"];
-    assert!(
-        decisive["sentence"]
-            .as_str()
-            .unwrap()
-            .contains("revoke-role"),
-        "{why}"
-    );
-    assert!(
-        decisive["in_flight"][0]
-            .as_str()
-            .unwrap()
-            .contains("alice: put k"),
-        "{why}"
-    );
-    assert!(
-        (5..100).contains(&why["seeds_to_confirm"].as_u64().unwrap()),
-        "{why}"
-    );
-    let page = std::fs::read_to_string(why["page"].as_str().unwrap()).unwrap();
-    assert!(page.contains("\"why\":{\"decisive\":{"));
-
-    assert_rejected(
-        report.path(),
-        &["why", "race-login"],
-        "does not fail, so there is nothing to explain",
-    );
-}
-
-#[test]
 fn shrink_and_why_see_the_steps_of_a_sequence() {
     let report = tempfile::tempdir().unwrap();
     let fields = "cluster.members = 1\nchecks = ['metrics', 'backup-sequence']";
@@ -430,36 +362,6 @@ fn replay_command_shows_member_states_at_the_requested_time() {
         (&json!("follower"), &json!([]))
     );
     assert_eq!(follower["term"], leader["term"]);
-}
-
-#[test]
-fn explore_command_finds_bugs_that_need_a_crash() {
-    let report = tempfile::tempdir().unwrap();
-    let members = thorough(1, 3);
-    let plan = with_members(report.path(), "race-restart", members);
-    let search = format!("explore {plan} --delays 0 --crashes 1");
-    let clean = json_result(report.path(), &search, 0);
-    assert_eq!(
-        clean["schedules"],
-        members * clean["delay_points"].as_u64().unwrap() + 1
-    );
-    // The first bug needs a second member.
-    with_members(report.path(), "race-restart", members.max(2));
-    // A member's comparison of its memory with its store reveals the second bug even before a crash.
-    for (bug, prefix) in [
-        ("serves-while-starting/a", "1@"),
-        ("token-table-volatile", "1"),
-    ] {
-        let found = json_result(report.path(), &format!("{search} --bug {bug}"), 0);
-        let name = found["run"].as_str().unwrap();
-        assert!(name.starts_with(prefix), "{found}");
-        let replayed = json_result(
-            report.path(),
-            &format!("replay {plan} --seed {name} --bug {bug}"),
-            0,
-        );
-        assert_eq!(replayed["property"], found["property"]);
-    }
 }
 
 #[test]

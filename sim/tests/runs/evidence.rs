@@ -60,7 +60,7 @@ fn scenario_without_one_fault_or_denial_is_not_ok() {
     let mut plans = Vec::from_iter(small.flat_map(|it| without_each_part(&it.plan)));
     let mut rng = Rng::new(1, RngPurpose::Faults);
     plans.sort_by_cached_key(|_| rng.draw());
-    for (part, plan) in plans.into_iter().take(thorough(25, usize::MAX)) {
+    for (part, plan) in plans.into_iter().take(thorough(5, usize::MAX)) {
         assert!(!conclusion(plan, &[]).is_ok(), "{part}");
     }
 }

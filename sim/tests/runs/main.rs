@@ -7,10 +7,8 @@
 #[path = "../bugs/mod.rs"]
 mod bugs;
 mod concurrent_steps;
-mod deadlines;
 mod evidence;
 mod fault_timing;
-mod generated_plans;
 mod large_values;
 mod matrix;
 mod orders;
@@ -18,13 +16,12 @@ mod own_scenarios;
 mod pages;
 mod races;
 mod recorded_logs;
-mod recovery_table;
-mod revocation_table;
 mod shrinking;
 #[path = "../size/mod.rs"]
 mod size;
+#[path = "../tutorial/mod.rs"]
+mod tutorial;
 mod untested_removals;
-mod user_plans;
 
 use gatehouse_judge::record::{
     Event, HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup,

@@ -157,20 +157,61 @@ fn assert_reaches(plan: Plan, letters: &str, rules: &str) -> usize {
     found.reached
 }
 
+/// The letters and the rules of the [`oracle`] for a race, and the number of its orders.
+type Orders = (&'static str, &'static str, usize);
+
+/// Asserts that the scenario `name` passes in each of its `orders`, and that with `bug` it fails in exactly those
+/// orders that have each pair of events in `separation`.
+fn assert_race(name: &str, orders: Orders, bug: &str, separation: &[[char; 2]]) {
+    let (letters, rules, count) = orders;
+    let plan = Plan::clone(&scenarios::named(name).unwrap().plan);
+    assert_eq!(assert_reaches(plan.clone(), letters, rules), count);
+    let found = search(plan, Some(bug));
+    assert_eq!(found.separation, separation, "{found:#?}");
+    assert!(found.unreached.is_empty(), "{found:#?}");
+}
+
 #[test]
-fn four_races_reach_every_order() {
-    let races = [
-        ("race-revoked-write", "skcarCAR", "sC", 44),
-        // A member that has the new password rejects the login without a log entry.
-        ("race-login", "skcarCAR", "sC Ak>-ca", 42),
-        ("race-stale-follower", "skcarCAR", "Rs", 5),
-        // A member waits for the login of a token.
-        ("race-token-lag", "skrCAR", "Rs Ar", 4),
-    ];
-    for (name, letters, rules, count) in races.into_iter().skip(thorough(1, 0)) {
-        let plan = Plan::clone(&scenarios::named(name).unwrap().plan);
-        assert_eq!(assert_reaches(plan, letters, rules), count, "{name}");
-    }
+fn race_of_a_login_fails_only_with_its_bug() {
+    // A member that has the new password rejects the login without a log entry.
+    let orders = ("skcarCAR", "sC Ak>-ca", 42);
+    let separation = [['k', 'A'], ['C', 'c']];
+    assert_race("race-login", orders, "authn-changepw-toctou/a", &separation);
+}
+
+#[test]
+fn race_of_a_revoked_write_fails_only_with_its_bug() {
+    let orders = ("skcarCAR", "sC", 44);
+    let separation = [['k', 'A'], ['C', 'c']];
+    assert_race(
+        "race-revoked-write",
+        orders,
+        "check-at-api-layer/a",
+        &separation,
+    );
+}
+
+#[test]
+fn race_at_a_stale_follower_fails_only_with_its_bug() {
+    let orders = ("skcarCAR", "Rs", 5);
+    assert_race(
+        "race-stale-follower",
+        orders,
+        "stale-member-check/a",
+        &[['k', 'A']],
+    );
+}
+
+#[test]
+fn race_of_a_new_token_fails_only_with_its_bug() {
+    // A member waits for the login of a token.
+    let orders = ("skrCAR", "Rs Ar", 4);
+    assert_race(
+        "race-token-lag",
+        orders,
+        "token-activation-lag",
+        &[['k', 'A']],
+    );
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn check_watch_lifecycle(members: usize) {
     root.run("put foo 3").assert_stdout("OK\n");
     let ended = watch.wait_for_exit();
     assert_eq!((ended.code, ended.stdout.as_str()), (INTERRUPTED, ""));
-    // This version of `etcdctl` does not print the cancel reason. `sim/tests/server/watches.rs` checks it.
+    // This version of `etcdctl` does not print the cancel reason. `sim/madsim/tests/server/watches.rs` checks it.
     assert_eq!(ended.stderr, "Error: watch is canceled by the server\n");
     let denied = alice.run("watch foo");
     assert_eq!((denied.code, denied.stdout.as_str()), (INTERRUPTED, ""));

@@ -1,10 +1,7 @@
 //! Tests the checker on client-only histories, from which all events reported by members have been removed.
 
-#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
-
-mod bugs;
-mod size;
-
+use crate::bugs;
+use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
@@ -12,7 +9,6 @@ use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::live_plan;
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
-use size::thorough;
 use std::sync::Arc;
 
 /// Maximum length, in lines, of the checker's explanation of a violation. The tests treat a longer explanation as

@@ -1,10 +1,7 @@
 //! Runs the plans for real clusters in the simulator, and checks them as `gatehouse-live` does: from the clients' calls
 //! alone.
 
-#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
-
-mod bugs;
-
+use crate::bugs;
 use gatehouse::planted::Bug;
 use gatehouse_judge::black_box::RuleSet;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, SimulatedEtcd};

@@ -17,7 +17,7 @@ mod observer;
 mod password_changes;
 mod queues;
 mod range_stream;
-#[path = "../../../src/platform/tests/simulate.rs"]
+#[path = "../../../../src/platform/tests/simulate.rs"]
 mod simulate;
 mod start_and_stop;
 mod test_cluster;
