@@ -29,20 +29,10 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - uses: actions/setup-python@v6
-      - uses: actions/setup-java@v5
-        with:
-          distribution: temurin
-          java-version: 25
-      - uses: stCarolas/setup-maven@v5
-        with:
-          maven-version: 3.10.3
       - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           cache-dependency-path: tests/**/*.sum
-      - uses: actions/setup-node@v7
-        with:
-          node-version: 26
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true

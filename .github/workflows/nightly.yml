@@ -107,6 +107,19 @@ jobs:
         with:
           go-version: "1.27"
           cache: false
+      - uses: actions/setup-java@v5
+        if: matrix.job == 'clients'
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: stCarolas/setup-maven@v5
+        if: matrix.job == 'clients'
+        with:
+          maven-version: 3.10.3
+      - uses: actions/setup-node@v7
+        if: matrix.job == 'clients'
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         if: matrix.job == 'kubernetes' || matrix.job == 'auth-delays'
         with:
