@@ -494,7 +494,7 @@ fn early_internal_error_of_the_v2_api_is_no_timeout() {
 
 #[test]
 fn delays_of_a_gatehouse_history_show_no_password() {
-    let plan = scenarios::named("login-vs-change-password").unwrap().plan;
+    let plan = scenarios::named("stolen-token").unwrap().plan;
     let history = run(&plan, 1, &RunOptions::default()).history;
     let changes = gatehouse_check::delays::measure(&history).changes;
     let mut passwords = changes
