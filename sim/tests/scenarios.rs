@@ -1,7 +1,8 @@
 //! Runs every scenario on its pinned seeds, which are the seeds listed in its file. Each planted bug that a scenario
-//! lists is run on the first of these seeds. Further tests check determinism and that no password leaks. Each case is a
-//! separately named test, so that a failure identifies the case. `MADSIM_TEST_SEED` and `MADSIM_TEST_NUM` replace the
-//! pinned seeds of the runs without a planted bug. The path of a plan, or the name of a run, selects only that.
+//! lists is run on the first of these seeds. Further tests check determinism and that no password leaks, for the topics
+//! about auth or, with `GATEHOUSE_THOROUGH`, for all. Each case is a separately named test, so that a failure identifies
+//! the case. `MADSIM_TEST_SEED` and `MADSIM_TEST_NUM` replace the pinned seeds of the runs without a planted bug. The path of
+//! a plan, or the name of a run, selects only that.
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
