@@ -12,6 +12,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[cfg(not(simulated))]
 fn main() -> std::process::ExitCode {
     gatehouse::internal::platform::use_built_in_resolvers();
+    gatehouse::internal::platform::set_allocator_release(|| mimalloc::collect(true));
     program::run()
 }
 

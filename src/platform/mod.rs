@@ -68,6 +68,7 @@ pub use disk::{
 };
 pub use disk::{STORE_FILE, is_store_file};
 pub use key_file::read_file_or_pipe;
+pub use memory::set_allocator_release;
 pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 pub use net::{
     CommonName, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
