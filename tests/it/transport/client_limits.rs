@@ -388,8 +388,6 @@ fn cancelled_v2_writes_count_towards_the_limit_until_they_are_applied() {
         });
         std::thread::sleep(CANCEL_AFTER);
     }
-    // Until the leader has noticed that a connection is closed, its write is not cancelled, and may take the first free room.
-    std::thread::sleep(CANCEL_AFTER / 2);
     signal(&cluster.members[1 - leader], "-CONT");
     let applied = next_index() - before - 1;
     assert!(applied <= 8, "{applied}");
