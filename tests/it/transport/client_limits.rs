@@ -374,11 +374,6 @@ fn cancelled_v2_writes_count_towards_the_limit_until_they_are_applied() {
         headers.join("\r\n"),
         body.len()
     );
-    let next_index = || {
-        let response = http_request(&address, "PUT /v2/keys/key", &headers, &body);
-        response.json()["node"]["modifiedIndex"].as_u64().unwrap()
-    };
-    let before = next_index();
     signal(&cluster.members[1 - leader], "-STOP");
     for _ in 0..3 {
         let _cancelled_on_drop = [(); 8].map(|()| {
@@ -388,9 +383,15 @@ fn cancelled_v2_writes_count_towards_the_limit_until_they_are_applied() {
         });
         std::thread::sleep(CANCEL_AFTER);
     }
-    signal(&cluster.members[1 - leader], "-CONT");
-    let applied = next_index() - before - 1;
-    assert!(applied <= 8, "{applied}");
+    // Writes that were applied before the follower had stopped no longer count.
+    let client = async {
+        GrpcTestClient::anonymous(&address)
+            .status(pb::StatusRequest {})
+            .await
+    };
+    let status = block_on(client).unwrap();
+    let pending = status.raft_index - status.raft_applied_index;
+    assert!((1..=8).contains(&pending), "{pending}");
 }
 
 #[test]
