@@ -13,6 +13,7 @@ mod etcd_files;
 mod free_memory;
 mod log;
 mod mirror;
+mod new_store;
 mod output;
 mod restore;
 mod root_password;
@@ -27,6 +28,7 @@ mod systemd;
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches as _};
+use config_file::IgnoredKeys;
 use data_dir::{STORE_FILE, create_private};
 use error::ProgramError;
 use gatehouse::credential::jwt::Jwt;
@@ -67,21 +69,24 @@ pub(crate) fn run() -> ExitCode {
             }
         };
     }
-    let mut file_warnings = Vec::new();
+    let mut ignored_keys = IgnoredKeys::default();
     let read = input::read(words, std::env::vars_os(), |path| {
-        config_file::read(path, &mut file_warnings)
+        config_file::read(path, &mut ignored_keys)
     });
     let ParsedFlags {
         args,
         warnings,
         merged_flags,
+        data_dir,
     } = read.unwrap_or_else(|error| error.exit());
     let cpus = available_parallelism().map_or(1, usize::from);
     let settings = args.settings(cpus);
     let settings = settings.unwrap_or_else(|error| merged_flags.to_usage_error(&error).exit());
+    new_store::check(&settings, &data_dir, &ignored_keys.unknown)
+        .unwrap_or_else(|error| usage_error(error).exit());
     let (jwt, tls) = load_credentials(&settings).unwrap_or_else(|error| usage_error(error).exit());
     log::start(&settings.log).unwrap_or_else(|error| usage_error(error).exit());
-    for note in warnings.iter().chain(&file_warnings) {
+    for note in warnings.iter().chain(&ignored_keys.warnings) {
         tracing::warn!("{note}");
     }
     for flag in &settings.unused_tls_flags {

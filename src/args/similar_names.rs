@@ -1,8 +1,5 @@
 //! Finds the setting that a misspelt key or variable was meant to name.
 
-/// Names that an operator may give to the data directory.
-pub const DATA_DIR_NAMES: [&str; 4] = ["data-dir", "data-directory", "data-path", "etcd-data-dir"];
-
 /// Maximum number of typos (edit distance) with which a name still matches.
 const ERRORS_MAX: usize = 2;
 

@@ -7,8 +7,9 @@ mod text;
 mod unknown_keys;
 mod yaml;
 
-use gatehouse_args::input::{FlagValueSource, UserSuppliedFlagValue};
+use gatehouse_args::input::{FlagValueSource, IgnoredSetting, UserSuppliedFlagValue};
 use gatehouse_args::table::{self, FlagDefinition, FlagValueType};
+use std::ffi::OsString;
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 
@@ -19,17 +20,26 @@ const SUPERSEDED_KEYS: [(&str, &str); 2] = [
     ("peer-ca-file", "peer-trusted-ca-file"),
 ];
 
-/// Reads the flag values from the configuration file at `path`. Adds a line to `warnings` for each key that is ignored.
+/// The keys of a configuration file that have no effect.
+#[derive(Default)]
+pub(crate) struct IgnoredKeys {
+    /// One line for each.
+    pub(crate) warnings: Vec<String>,
+    /// Those that name no flag.
+    pub(crate) unknown: Vec<IgnoredSetting>,
+}
+
+/// Reads the flag values from the configuration file at `path`, and adds its other keys to `ignored`.
 ///
 /// # Errors
 /// Returns a message that describes the problem, with line and column if they are known.
 pub(crate) fn read(
     path: &Path,
-    warnings: &mut Vec<String>,
+    ignored: &mut IgnoredKeys,
 ) -> Result<Vec<UserSuppliedFlagValue>, String> {
     let text = text::read(path)?;
     let path = path.display().to_string().escape_debug().to_string();
-    let mut file = ConfigFileReader { path, warnings };
+    let mut file = ConfigFileReader { path, ignored };
     let entries =
         yaml::entries(&text).map_err(|(location, reason)| file.error(location, &reason))?;
     let mut given: Vec<UserSuppliedFlagValue> = Vec::new();
@@ -59,19 +69,7 @@ pub(crate) fn read(
             (_, None) => given.extend(file.top_level_input(entry, &key)?),
         }
     }
-    if !given
-        .iter()
-        .any(|it| it.name == "data-dir" && !it.value.is_empty())
-        && let Some(entry) = unknown_keys::data_dir_key(&entries)
-    {
-        let reason = format!(
-            "'{}' does not set the data directory: write 'data-dir' at the top level, or remove the key if the data is \
-             in the default directory",
-            entry.key.escape_debug()
-        );
-        return Err(file.error(entry.location, &reason));
-    }
-    remove_superseded_keys(&mut given, warnings);
+    remove_superseded_keys(&mut given, &mut ignored.warnings);
     given.extend(default_advertise_urls(&given));
     Ok(given)
 }
@@ -118,7 +116,7 @@ fn default_advertise_urls(given: &[UserSuppliedFlagValue]) -> Option<UserSupplie
 struct ConfigFileReader<'w> {
     /// Path of the file, escaped for use in messages.
     path: String,
-    warnings: &'w mut Vec<String>,
+    ignored: &'w mut IgnoredKeys,
 }
 
 impl ConfigFileReader<'_> {
@@ -146,7 +144,9 @@ impl ConfigFileReader<'_> {
             if !unknown_keys::is_off(&entry.value) {
                 return Err(message);
             }
-            self.warnings.push(format!("ignoring a key: {message}"));
+            self.ignored
+                .warnings
+                .push(format!("ignoring a key: {message}"));
             return Ok(None);
         }
         let name = match key {
@@ -176,7 +176,14 @@ impl ConfigFileReader<'_> {
         let advice = suggestion.map(|known| format!(": did you mean '{known}'?"));
         let reason = format!("ignoring unknown key '{key}'{}", advice.unwrap_or_default());
         let warning = self.error(entry.location, &reason);
-        self.warnings.push(warning);
+        self.ignored.warnings.push(warning);
+        self.ignored.unknown.push(IgnoredSetting {
+            label: self.error(entry.location, &format!("the unknown key '{key}'")),
+            path: match &entry.value {
+                YamlValue::Scalar(text) => text.into(),
+                _ => OsString::new(),
+            },
+        });
         Ok(())
     }
 

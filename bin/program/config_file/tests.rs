@@ -17,10 +17,9 @@ fn read_with_warnings(
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
     let name = file.path().display().to_string();
-    let given = read(file.path(), warnings).map_err(|error| error.replace(&name, "FILE"))?;
-    for warning in warnings {
-        *warning = warning.replace(&name, "FILE");
-    }
+    let mut ignored = IgnoredKeys::default();
+    let given = read(file.path(), &mut ignored).map_err(|error| error.replace(&name, "FILE"))?;
+    warnings.extend(ignored.warnings.iter().map(|it| it.replace(&name, "FILE")));
     let pair = |given: UserSuppliedFlagValue| (given.name, given.value.into_string().unwrap());
     Ok(given.into_iter().map(pair).collect())
 }
@@ -171,7 +170,11 @@ fn config_file_must_be_valid_utf8_or_utf16() {
     ] {
         assert_eq!(read_bytes(bytes), Err(format!("{prefix}: {reason}")));
     }
-    let missing = read(Path::new("/nowhere/etcd\u{1b}.yml"), &mut Vec::new()).unwrap_err();
+    let missing = read(
+        Path::new("/nowhere/etcd\u{1b}.yml"),
+        &mut IgnoredKeys::default(),
+    )
+    .unwrap_err();
     assert!(
         missing.starts_with(
             "cannot read the configuration file /nowhere/etcd\\u{1b}.yml: No such file"
@@ -367,21 +370,4 @@ fn unknown_config_key_resembling_a_security_setting_is_an_error() {
         let error = read_bytes(text.as_bytes()).expect_err(text);
         assert!(error.contains("looks like a security setting"), "{error}");
     }
-}
-
-#[test]
-fn key_that_nearly_names_an_unset_data_directory_is_refused() {
-    for text in [
-        "data_dir: /a",
-        "dataDir: /a",
-        "data-dri: /a",
-        "ETCD_DATA_DIR: /a",
-        "data-directory: /a",
-        "etcd:\n  data-dir: /a",
-    ] {
-        let error = read_bytes(text.as_bytes()).unwrap_err();
-        assert!(error.contains("does not set the data directory"), "{error}");
-        assert_parses_to(&format!("{text}\ndata-dir: /b"), &[("data-dir", "/b")]);
-    }
-    assert_parses_to("data_dir:", &[]);
 }

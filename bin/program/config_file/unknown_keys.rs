@@ -5,8 +5,7 @@
 
 use super::blocks;
 use super::yaml::{YamlEntry, YamlValue};
-use gatehouse_args::similar_names::{self, DATA_DIR_NAMES};
-use gatehouse_args::table;
+use gatehouse_args::{similar_names, table};
 
 /// Words that suggest a security setting if they occur in an unknown key of the configuration file.
 const SECURITY_WORDS: [&str; 12] = [
@@ -71,13 +70,4 @@ fn security_keys() -> impl Iterator<Item = &'static str> {
 
 fn closest(key: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     similar_names::closest(key, known, CHARACTERS_PER_ERROR)
-}
-
-/// Returns a key among `entries`, or nested in them, that has a value and appears to name the data directory.
-pub(super) fn data_dir_key(entries: &[YamlEntry]) -> Option<&YamlEntry> {
-    entries.iter().find_map(|entry| match &entry.value {
-        YamlValue::Mapping(inner) => data_dir_key(inner),
-        value if is_off(value) => None,
-        _ => closest(&entry.key.to_lowercase(), DATA_DIR_NAMES.into_iter()).map(|_| entry),
-    })
 }

@@ -1,12 +1,15 @@
 //! Reads flag values from environment variables, such as `ETCD_DATA_DIR` for `--data-dir`.
 
 use super::value::{FlagValueSource, UserSuppliedFlagValue};
-use crate::similar_names::{DATA_DIR_NAMES, closest};
+use crate::similar_names::closest;
 use crate::table::{self, FlagSupportLevel, FlagValueType};
 use std::ffi::{OsStr, OsString};
 
 /// Environment variable that lets etcd run on an unsupported architecture. Gatehouse ignores it without a warning.
 const UNSUPPORTED_ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
+
+/// Names that an operator may give to the variable for the data directory.
+const DATA_DIR_NAMES: [&str; 4] = ["data-dir", "data-directory", "data-path", "etcd-data-dir"];
 
 /// Characters per tolerated typo in the name of a variable. Other programs have many variables that begin with `ETCD_`.
 const CHARACTERS_PER_ERROR: usize = 6;

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod command_line;
+mod data_dir;
 mod environment;
 mod feature_gates;
 mod merged;
@@ -12,6 +13,7 @@ mod value;
 
 use crate::Args;
 use crate::usage::usage_error;
+pub use data_dir::{DataDirInput, IgnoredSetting};
 pub use merged::MergedFlagValues;
 use std::ffi::OsString;
 use std::path::Path;
@@ -31,6 +33,7 @@ pub struct ParsedFlags {
     /// The value of each flag, together with the place that the value came from. Later error messages use it to say
     /// where an invalid value was set.
     pub merged_flags: MergedFlagValues,
+    pub data_dir: DataDirInput,
 }
 
 /// Parses the command-line arguments `words` and the environment `variables`. `words` must not include the program
@@ -53,11 +56,14 @@ pub fn read(
     let names_file =
         |given: &&UserSuppliedFlagValue| given.flag.name == CONFIG_FILE && !given.value.is_empty();
     let file = from_command_line.iter().rfind(names_file);
-    let merged = if let Some(file) = file.or(from_environment.iter().rfind(names_file)) {
+    let file = file.or(from_environment.iter().rfind(names_file));
+    let mut ignored_beside_file = None;
+    let merged = if let Some(file) = file {
         let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
         let ignored = from_environment.iter().chain(&from_command_line);
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
         restrictions::check_ignored(ignored.clone(), &given)?;
+        ignored_beside_file = Some(Vec::from_iter(ignored.clone().cloned()));
         warnings.extend(format_warning(
             "ignoring flags and variables because a configuration file is given",
             ignored.map(UserSuppliedFlagValue::label),
@@ -81,6 +87,7 @@ pub fn read(
     Ok(ParsedFlags {
         args,
         warnings,
+        data_dir: DataDirInput::new(&merged, ignored_beside_file, &variables),
         merged_flags: merged,
     })
 }

@@ -5,8 +5,9 @@ use super::value::{FlagValueSource, UserSuppliedFlagValue};
 use crate::table::FlagValueType;
 use crate::usage::usage_error;
 
-/// The flags that restrict access.
-const REQUIREMENTS: [&str; 14] = [
+/// The flags that restrict or record access.
+const REQUIREMENTS: [&str; 15] = [
+    "audit-log",
     "host-whitelist",
     "max-staleness",
     "tls-min-version",
@@ -36,8 +37,13 @@ pub(super) fn check_ignored<'a>(
         (selects_data || REQUIREMENTS.contains(&name)) && is_on(given) && !sets(file, name)
     });
     lost.map_or(Ok(()), |given| {
+        let advice = if given.flag.name == "data-dir" {
+            "remove it if the member has run with this file, or else set it in the file"
+        } else {
+            "set it in that file, or remove it"
+        };
         Err(usage_error(format!(
-            "{} would be ignored, because a configuration file is given: set it in that file, or remove it",
+            "{} would be ignored, because a configuration file is given: {advice}",
             given.label()
         )))
     })

@@ -8,6 +8,7 @@ mod etcd_configuration;
 
 /// Tests of listen URLs: Unix sockets, shared ports, wildcard addresses and socket options.
 mod listeners;
+mod new_store;
 
 /// Test of the readiness and shutdown notifications to systemd.
 mod systemd;
