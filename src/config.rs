@@ -20,7 +20,7 @@ pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 /// only on raft ticks, which are one heartbeat interval apart. The lifetime must therefore span several ticks.
 pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 
-/// Default limit on how far the state from which a member with users serves keys or a backup may be out of date.
+/// Default limit on how far the state from which a member with users serves keys may be out of date.
 pub const STALENESS_DEFAULT: Duration = Duration::from_secs(1);
 
 /// Value of [`OptionalMemberConfig::max_staleness`] that sets no limit, as in etcd.
@@ -285,6 +285,10 @@ pub struct OptionalMemberConfig {
     /// Whether the member keeps its data but becomes the only member of a new cluster (`--force-new-cluster`). The
     /// setting is ignored if it was also set at the previous start.
     pub force_new_cluster: bool,
+    /// Whether a forced or restored member begins its history without asking its peers (`--ignore-running-peers`).
+    pub ignores_running_peers: bool,
+    /// Whether a cluster without data forms as soon as a quorum of its initial members has none (`--form-with-quorum`).
+    pub forms_with_quorum: bool,
     /// Hash of a new password for the user `root`, from `gatehouse reset-root-password`. The member sets this password
     /// for the whole cluster before it reports that it is ready.
     #[doc(hidden)]

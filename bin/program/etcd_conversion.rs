@@ -124,7 +124,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
     }
     // A sole member has lost no write, and an emulated release cannot skip revisions.
     if etcd.membership.kind == EtcdDataDirOrigin::Single
-        || settings.extras.age.version < Version::V0_6
+        || settings.extras.age.version < Version::V0_10
     {
         let kept = etcd.backup.bump_revision(0);
         kept.map_err(|error| ProgramError::backup(&member_dir.join(DATABASE), error))?;

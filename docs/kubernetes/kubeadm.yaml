@@ -5,4 +5,4 @@ kind: ClusterConfiguration
 etcd:
   local:
     imageRepository: REGISTRY
-    imageTag: 3.6.0-gatehouse.0.9.0
+    imageTag: 3.6.0-gatehouse.0.10.0

@@ -43,7 +43,7 @@ spec:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: gatehouse}}}
       containers:
         - name: gatehouse
-          image: REGISTRY/gatehouse:0.9.0
+          image: REGISTRY/gatehouse:0.10.0
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}

@@ -134,6 +134,17 @@ pub struct Args {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     force_new_cluster: bool,
 
+    /// Begin a forced or restored cluster even if former peers are serving, as for a drill on a copy of the data.
+    #[arg(long, env = "ETCD_IGNORE_RUNNING_PEERS", value_name = "BOOL", num_args = 0..=1, require_equals = true,
+          default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
+    ignore_running_peers: bool,
+
+    /// Form a new cluster as soon as a majority of --initial-cluster has no data, as etcd does, instead of waiting for all.
+    /// Members that have lost their data can then replace the cluster with an empty one.
+    #[arg(long, env = "ETCD_FORM_WITH_QUORUM", value_name = "BOOL", num_args = 0..=1, require_equals = true,
+          default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
+    form_with_quorum: bool,
+
     /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
     /// JWTs. A member without the private key verifies tokens but issues none. The options `jwks=FILE`, `iss`,
     /// `aud`, `user-claim`, `user-prefix`, `require-iss=false` and `require-revision=false` accept the tokens of an
@@ -215,7 +226,7 @@ pub struct Args {
     watch_auth: WatchAuthMode,
 
     /// Decide no call from a state that is more than this far out of date, so that a revocation holds at this member within
-    /// that time; 0s is the strictest limit, and `off` sets none, as in etcd [default: 1s for keys and backups, if a user exists].
+    /// that time; 0s is the strictest limit, and `off` sets none, as in etcd [default: 1s for keys, if a user exists].
     #[arg(long, env = "ETCD_MAX_STALENESS", value_name = "DURATION", value_parser = max_staleness)]
     max_staleness: Option<Duration>,
 
@@ -414,6 +425,8 @@ impl Args {
         extras.audit = self.audit.config()?;
         extras.age.version = self.emulated_version.unwrap_or(Version::CURRENT);
         extras.force_new_cluster = self.force_new_cluster;
+        extras.ignores_running_peers = self.ignore_running_peers;
+        extras.forms_with_quorum = self.form_with_quorum;
         Ok(extras)
     }
 

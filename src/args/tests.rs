@@ -365,6 +365,7 @@ fn mirror_subcommand_parses_and_validates_its_flags() {
         position_key: position,
         overwrite,
         max_txn_ops,
+        ..
     } = parsed;
     let MirrorConnectionSettings {
         members,

@@ -56,12 +56,16 @@ impl MirrorSession<'_, '_> {
         }
     }
 
-    /// Follows the source. If it has compacted the compared revision already, the next comparison builds on the last one.
-    /// A full one could again take longer than the source keeps its history.
-    pub(super) async fn follow_comparison(&mut self) -> Result<(), MirrorError> {
-        let (compared, revision) = (std::mem::take(&mut self.state.compared), self.copied);
-        let followed = self.follow().await;
-        if matches!(followed, Err(MirrorError::Compacted)) && self.copied == revision {
+    /// Follows the source. If that ends with a compaction, the next comparison reads only the values that have changed since
+    /// the last copied revision. A full one could take longer than the source keeps its history.
+    pub(super) async fn follow_comparison(&mut self, is_late: bool) -> Result<(), MirrorError> {
+        let mut compared = std::mem::take(&mut self.state.compared);
+        let followed = self.follow(is_late).await;
+        if matches!(followed, Err(MirrorError::Compacted)) {
+            if self.copied > compared.revision {
+                compared.interruptions = 0;
+            }
+            compared.finish(self.copied);
             self.state.compared = compared;
         }
         followed

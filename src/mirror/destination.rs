@@ -112,6 +112,18 @@ impl<'a> MirrorDestination<'a> {
         Err(error)
     }
 
+    /// Stores with the position that the operator has confirmed the source's auth `revision`.
+    pub(super) async fn confirm_auth_revision(&mut self, revision: u64) -> Result<(), MirrorError> {
+        let record = PositionRecord {
+            auth_revision: Some(revision),
+            ..self.record.clone()
+        };
+        if record != self.record && !self.write(Vec::new(), record).await? {
+            return Err(self.changed_concurrently());
+        }
+        Ok(())
+    }
+
     /// Reads the keys of `changes`, and checks that the position key is unchanged.
     pub(super) async fn read(
         &mut self,
@@ -236,6 +248,7 @@ fn first_record(source: &pb::ResponseHeader, newest: i64) -> PositionRecord {
         settled: newest,
         restoring: RestoringLeases::default(),
         conflicts: 0,
+        auth_revision: None,
     }
 }
 

@@ -91,8 +91,12 @@ impl<'a> MirrorSession<'a, '_> {
     }
 
     /// Watches the source and copies each change after `self.copied` to the destination, until an error occurs.
-    pub(super) async fn follow(&mut self) -> Result<(), MirrorError> {
+    ///
+    /// A mirror that `is_late` has lost changes to a compaction. It skips values from the start, because the next compaction
+    /// could come before its measurements tell it to.
+    pub(super) async fn follow(&mut self, is_late: bool) -> Result<(), MirrorError> {
         let mut follower = self.start_follower().await?;
+        follower.pace.skips_values = is_late;
         let mut next_poll = Instant::now();
         loop {
             self.renew_if_urgent().await?;

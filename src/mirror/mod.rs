@@ -31,11 +31,11 @@ mod settings;
 mod start;
 mod writers;
 
-pub use access::{AccessComparison, AccessVerdict};
+pub use access::{AccessCheck, AccessVerdict};
 pub use pace::MEASUREMENT_AGE_MAX;
 pub use report::{MirrorPhase, MirrorProgress, MirrorReport};
 pub use settings::{
-    ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
+    AuthRevision, ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
     POSITION_KEY_PREFIX,
 };
 
@@ -112,14 +112,18 @@ impl Mirror {
         state.leases.forget_observations();
         let mut session = MirrorSession::start(&self.from, &self.to, &self.settings, state).await?;
         let mut copied = session.resume().await;
+        let mut is_late = false;
         loop {
             let followed = match copied {
-                Ok(()) => session.follow_comparison().await,
+                Ok(()) => session.follow_comparison(is_late).await,
                 Err(error) => Err(error),
             };
             copied = match followed {
                 // The missed changes are compacted, so compare all keys to find the differences.
-                Err(MirrorError::Compacted) => session.compare_after_compaction().await,
+                Err(MirrorError::Compacted) => {
+                    is_late = true;
+                    session.compare_after_compaction().await
+                }
                 ended => {
                     session.state.compared.position_revision = session.target.position_revision;
                     return ended;

@@ -128,6 +128,8 @@ pub(super) struct PositionRecord {
     pub(super) restoring: RestoringLeases,
     /// Number of source changes that were not copied because of a conflict.
     pub(super) conflicts: u64,
+    /// The source's auth revision that the operator has confirmed last.
+    pub(super) auth_revision: Option<u64>,
 }
 
 impl PositionRecord {
@@ -145,6 +147,7 @@ impl PositionRecord {
             "settled": self.settled,
             "restoring": self.restoring.to_json(),
             "conflicts": self.conflicts,
+            "auth": self.auth_revision,
         })
         .to_string()
     }
@@ -188,6 +191,7 @@ impl PositionRecord {
                 false => RestoringLeases::from_json(&value["restoring"]),
             },
             conflicts: value["conflicts"].as_u64().unwrap_or(0),
+            auth_revision: value["auth"].as_u64(),
         })
     }
 }
@@ -244,6 +248,7 @@ mod tests {
             settled: 9,
             restoring: RestoringLeases::default().with([i64::MIN, 7]),
             conflicts: 2,
+            auth_revision: Some(8),
         };
         record.copied_ranges.add(b"/a\"/\xff", 7);
         let written = record.to_json("/a\"/");

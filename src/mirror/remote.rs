@@ -125,11 +125,6 @@ impl ClusterClient {
         }
     }
 
-    /// Whether the latest login has given a token, which shows that authentication is on.
-    pub(super) fn has_token(&self) -> bool {
-        self.latest_login(None).get().is_some_and(Option::is_some)
-    }
-
     fn needs_login(&self, status: &Status) -> bool {
         self.credentials.is_some() && is_auth_error(status.message())
     }

@@ -63,6 +63,37 @@ pub struct ClientTlsFiles {
     pub client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
+/// The auth revision of a mirror's source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuthRevision {
+    /// The source reports this number.
+    Known(u64),
+    /// The source is etcd 3.4, or hides the number from the mirror's user.
+    Unknown,
+}
+
+impl fmt::Display for AuthRevision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AuthRevision::Known(number) => number.fmt(f),
+            AuthRevision::Unknown => f.write_str("unknown"),
+        }
+    }
+}
+
+impl FromStr for AuthRevision {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<AuthRevision, &'static str> {
+        match text {
+            "unknown" => Ok(AuthRevision::Unknown),
+            number => {
+                (number.parse().map(AuthRevision::Known)).or(Err("must be a number, or `unknown`"))
+            }
+        }
+    }
+}
+
 /// Validated settings of `gatehouse mirror`.
 #[derive(Debug)]
 pub struct MirrorSettings {
@@ -78,4 +109,6 @@ pub struct MirrorSettings {
     pub overwrite: bool,
     /// Maximum number of operations in one transaction.
     pub max_txn_ops: usize,
+    /// The source's auth revision up to which the operator has repeated all changes in the destination.
+    pub confirmed_auth_revision: Option<AuthRevision>,
 }

@@ -9,7 +9,7 @@ use super::pages::RangePager;
 use super::position::{MirrorPosition, PositionRecord, revision_fingerprint};
 use super::remote::{CALL_TIMEOUT, ClusterClient};
 use super::session::{MirrorSession, ProcessState, keys_written_at, range_request, source_header};
-use super::settings::MirrorSettings;
+use super::settings::{AuthRevision, MirrorSettings};
 use crate::pb::etcdserverpb as pb;
 use crate::state::SKIP_MIN;
 use bytes::Bytes;
@@ -37,6 +37,9 @@ impl<'a, 'r> MirrorSession<'a, 'r> {
         if obstacle.is_some() || target.stored_position().is_none() {
             state.leases = MirroredLeases::default();
             target.start_anew(&source, from).await?;
+        }
+        if let Some(AuthRevision::Known(revision)) = settings.confirmed_auth_revision {
+            target.confirm_auth_revision(revision).await?;
         }
         if state.compared.position_revision != target.position_revision {
             state.compared = ComparedPart::default();

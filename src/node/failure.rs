@@ -1,5 +1,6 @@
 //! Errors that stop a member or prevent it from starting.
 
+use super::member_report::LastEntry;
 use crate::state::{KvValueReadError, Version};
 use crate::storage::{RestoreError, StorageError};
 use crate::wire::entry::EntryDecodeError;
@@ -43,8 +44,8 @@ pub enum MemberError {
     /// The member has been removed from the cluster. This does not indicate a malfunction, but the member can never be
     /// started again.
     #[error(
-        "this member has been removed from the cluster and its data can no longer be used; to rejoin, add a new member \
-         and start it with an empty data directory"
+        "this member has been removed from the cluster; to rejoin, move its data directory aside, and add it as a new \
+         member"
     )]
     Removed,
     /// A corruption check found that this member's state differs from the state of other members at the same applied
@@ -59,19 +60,33 @@ pub enum MemberError {
         /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
-    /// So many voters belong to another history that this member cannot have a quorum.
+    /// The member must give way to peers of another history.
     #[error(
-        "the data of this member belongs to another history than that of {}: one side was restored from a backup or \
-         started without data, and the other has data from before that, or from another backup. No data has been \
-         exchanged. If the others have the right data, move this member's data directory away, and replace the member. \
-         If this member has the right data, stop the others, and restore them from its backup, or start this member with \
-         --force-new-cluster. A member that replaces another needs an empty directory and --initial-cluster-state \
-         existing. See docs/recovery.md",
-        format_members(others)
+        "the data of this member ({own}) belongs to another history than that of {}: one side was restored, forced or \
+         started without data. No data has been exchanged. If the others have the right data, move this member's data \
+         directory aside, and replace the member. If this member has the right data, stop the others and move their \
+         directories aside; then start the members that share this data, or this one with --force-new-cluster. See \
+         docs/recovery.md",
+        others.join(" and ")
     )]
     OtherHistory {
-        /// Ids of those voters.
-        others: Vec<u64>,
+        /// The end of this member's log.
+        own: LastEntry,
+        /// A description of each of those peers.
+        others: Vec<String>,
+    },
+    /// The member was to begin a forced or restored cluster, but its peers are another cluster.
+    #[error(
+        "this member ({own}) does not begin a new history, because {reason}. If that side has the right data, start \
+         this member without --force-new-cluster, or move its restored directory aside. Otherwise stop those peers first. \
+         To restore a cluster of several members, give `gatehouse restore` the --initial-cluster of all. For a drill on a \
+         copy, add --ignore-running-peers"
+    )]
+    PeersAreRunning {
+        /// The end of this member's log.
+        own: LastEntry,
+        /// The peers, and what they have answered.
+        reason: String,
     },
     /// The member has `--force-new-cluster`, but no data.
     #[error(

@@ -4,12 +4,17 @@
 //! A member without an id is admitted by all members with its origin, unless they know that it has run. A member stores the id
 //! before it publishes its client URLs, so such a member has lost its data, or has been restored again. Likewise, a member
 //! with data of an earlier release belongs to no history in which it has never run.
+//!
+//! A cluster from `--force-new-cluster` keeps the id, but has another cluster id. Its members tell those that it has removed.
 
+use super::failure::MemberError;
+use super::member_report::{LastEntry, MemberReport, describe_peer};
 use crate::pb::gatehousepb as pb;
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use crate::state::{ClusterHistory, HistoryId, MemberRole, State};
 use crate::wire::{history_from_pb, history_to_pb};
 use prost::Message as _;
+use raft::RawNode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -21,6 +26,17 @@ const HISTORY_KEY: &str = "gatehouse-history-bin";
 /// Error message for a peer of another history.
 pub(super) const OTHER_HISTORY: &str = "the two members belong to different histories: one was restored from a backup \
     or started without data, and the other has data from before that, or from another backup";
+
+/// Error message for a peer that a forced new cluster has left out.
+pub(super) const FORCED_WITHOUT_SENDER: &str =
+    "the receiver has forced a new cluster without the sender";
+
+/// Error message for a stream between a restored member and a history that may be that of an earlier restore.
+const EARLIER_RESTORE: &str = "one of the two members was restored after the other's cluster began, and joins it only \
+    while it has a leader; start the other members";
+
+/// Number of election timeouts without a leader after which a cluster no longer counts as serving.
+const SERVING_ELECTION_TIMEOUTS: u32 = 5;
 
 /// This member's history, and what it has learned about the histories of its peers.
 pub(super) struct PeerHistories {
@@ -41,8 +57,43 @@ struct Known {
     /// The peers that this member has not finished dialling once since it started.
     untried: BTreeSet<u64>,
     /// The peers that had another history when they were last dialled.
-    foreign: BTreeSet<u64>,
+    foreign: BTreeMap<u64, ForeignPeer>,
     has_met_foreign: bool,
+    progress: RaftProgress,
+    /// Ticks since this member or a peer last knew a leader, or `None` if that is too long ago.
+    leaderless_ticks: Option<u32>,
+}
+
+struct ForeignPeer {
+    /// Whether it has forced a new cluster without this member.
+    has_forced: bool,
+    report: Option<MemberReport>,
+}
+
+/// The part of raft's state that decides between histories.
+#[derive(Clone, Copy, Default)]
+pub(super) struct RaftProgress {
+    term: u64,
+    last_entry: LastEntry,
+    has_entries: bool,
+    has_leader: bool,
+    revision: u64,
+}
+
+impl RaftProgress {
+    pub(super) fn of(node: &RawNode<impl raft::Storage>, state: &State) -> RaftProgress {
+        let log = &node.raft.raft_log;
+        RaftProgress {
+            term: node.raft.term,
+            last_entry: LastEntry {
+                index: log.last_index(),
+                term: log.last_term(),
+            },
+            has_entries: log.first_index() <= log.last_index(),
+            has_leader: node.raft.leader_id != raft::INVALID_ID,
+            revision: state.meta().kv_revision.unsigned_abs(),
+        }
+    }
 }
 
 /// A member's knowledge when it began to open a raft stream. The response can be judged only by that: meanwhile, either member
@@ -63,6 +114,27 @@ enum PeerRun {
 }
 
 impl Known {
+    fn report(&self) -> MemberReport {
+        MemberReport {
+            last_entry: self.progress.last_entry,
+            revision: self.progress.revision,
+            has_leader: self.progress.has_leader,
+            is_serving: self.leaderless_ticks.is_some(),
+        }
+    }
+
+    /// Whether this member is newly restored, and must not help the peer with `metadata` to a quorum. That peer may be left
+    /// from an earlier restore of the same backup, unless it has a leader or its cluster began after this restore. The
+    /// clock of a restore sets the term, and the clock of a cluster's first entry the revision (`state/revision_skip.rs`).
+    fn suspects_earlier_restore(&self, metadata: &MetadataMap) -> bool {
+        let is_newly_restored =
+            self.own.origin != 0 && self.own.id == HistoryId::Pending && !self.progress.has_entries;
+        is_newly_restored
+            && matches!(history_of(metadata).id, HistoryId::Drawn(_))
+            && MemberReport::of(metadata)
+                .is_some_and(|peer| !peer.has_leader && peer.revision <= self.progress.term)
+    }
+
     fn run_of(&self, peer: u64, own: u64) -> PeerRun {
         if self.have_run.contains(&peer) {
             PeerRun::Yes
@@ -80,6 +152,7 @@ impl PeerHistories {
         (member_id, is_recognisable): (u64, bool),
         state: &State,
         published: impl Iterator<Item = u64>,
+        progress: RaftProgress,
     ) -> PeerHistories {
         let peers = state.members().filter(|(id, member)| {
             *id != member_id && member.role == MemberRole::Voter && !member.peer_urls.is_empty()
@@ -87,6 +160,7 @@ impl PeerHistories {
         let known = Known {
             have_run: published.collect(),
             untried: peers.map(|(id, _)| id).collect(),
+            progress,
             ..Known::default()
         };
         let histories = PeerHistories {
@@ -126,6 +200,10 @@ impl PeerHistories {
         attach_history(self.own(), metadata);
     }
 
+    pub(super) fn attach_report(&self, metadata: &mut MetadataMap) {
+        self.known().report().attach(metadata);
+    }
+
     /// Rejects a request from a member of another history.
     pub(super) fn check_request(&self, metadata: &MetadataMap) -> Result<(), Status> {
         admit(self.own().admits(history_of(metadata)))
@@ -139,7 +217,11 @@ impl PeerHistories {
     ) -> Result<(), Status> {
         let known = self.known();
         let run = sender.map_or(PeerRun::Unclear, |id| known.run_of(id, self.member_id));
-        admit(belong_together(known.own, metadata, run))
+        admit(belong_together(known.own, metadata, run))?;
+        if known.suspects_earlier_restore(metadata) {
+            return Err(Status::unavailable(EARLIER_RESTORE));
+        }
+        Ok(())
     }
 
     /// Rejects a frame of an open stream, if either member has meanwhile got an id that the other does not have.
@@ -159,34 +241,52 @@ impl PeerHistories {
         }
     }
 
-    /// Records the `response` to a raft stream, which is `None` after a timeout. Returns whether the peer has another history.
-    /// Nothing else in such a response may be believed, because the peer speaks of other members with the same ids.
+    /// Records the `response` to a raft stream, which is `None` after a timeout.
+    ///
+    /// # Errors
+    /// Returns the reason if the peer has another history, or may have. Nothing else in such a response may be believed,
+    /// because the peer speaks of other members with the same ids.
     pub(super) fn end_dial(
         &self,
         dial: &Dial,
         response: Option<Result<&MetadataMap, &Status>>,
-    ) -> bool {
+    ) -> Result<(), &'static str> {
         let mut known = self.known();
         let differs = |metadata| !belong_together(dial.own, metadata, dial.peer_run);
+        let has_forced =
+            matches!(response, Some(Err(status)) if status.message() == FORCED_WITHOUT_SENDER);
         let is_foreign = match response {
             Some(Ok(metadata)) => differs(metadata),
             Some(Err(status)) if status.message() == OTHER_HISTORY => dial.own == known.own,
             Some(Err(status)) if status.code() == Code::FailedPrecondition => {
-                differs(status.metadata())
+                has_forced || differs(status.metadata())
             }
             Some(Err(_)) | None => false,
         };
-        match is_foreign {
-            true => known.foreign.insert(dial.peer),
-            false => known.foreign.remove(&dial.peer),
-        };
+        let metadata = response.map(|it| it.unwrap_or_else(Status::metadata));
+        let report = metadata.and_then(MemberReport::of);
+        known.foreign.remove(&dial.peer);
+        if is_foreign {
+            let peer = ForeignPeer { has_forced, report };
+            known.foreign.insert(dial.peer, peer);
+        } else if matches!(response, Some(Ok(_))) && report.is_some_and(|it| it.is_serving) {
+            known.leaderless_ticks.get_or_insert(0);
+        }
         known.untried.remove(&dial.peer);
         known.has_met_foreign |= is_foreign;
         let is_undisputed = known.untried.is_empty() && !known.has_met_foreign;
         if is_undisputed != self.is_undisputed().get() {
             self.is_undisputed.set(is_undisputed);
         }
-        is_foreign
+        if has_forced {
+            Err(FORCED_WITHOUT_SENDER)
+        } else if is_foreign {
+            Err(OTHER_HISTORY)
+        } else if metadata.is_some_and(|it| known.suspects_earlier_restore(it)) {
+            Err(EARLIER_RESTORE)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns a value that is true if this member has dialled every voter since it started, and none had another history.
@@ -194,14 +294,46 @@ impl PeerHistories {
         self.is_undisputed.watched()
     }
 
-    /// Returns the voters of `state` that have another history, if this member cannot have a quorum without them.
-    pub(super) fn outvoted_by(&self, state: &State) -> Option<Vec<u64>> {
-        let known = self.known();
+    /// Records raft's `progress` at a tick.
+    ///
+    /// # Errors
+    /// Returns [`MemberError::OtherHistory`] if this member must give way: the voters of other histories leave it no quorum,
+    /// or a former peer has forced a new cluster and this member's own cluster is not serving.
+    pub(super) fn tick(
+        &self,
+        state: &State,
+        progress: RaftProgress,
+        election_ticks: u32,
+    ) -> Result<(), MemberError> {
+        let mut known = self.known();
+        known.progress = progress;
+        known.leaderless_ticks = if progress.has_leader {
+            Some(0)
+        } else {
+            let ticks = known.leaderless_ticks.map(|ticks| ticks + 1);
+            ticks.filter(|ticks| *ticks < SERVING_ELECTION_TIMEOUTS * election_ticks)
+        };
+        if known.foreign.is_empty() {
+            return Ok(());
+        }
         let voters = state.members().filter(|it| it.1.role == MemberRole::Voter);
         let (foreign, own): (Vec<u64>, Vec<u64>) = voters
             .map(|(id, _)| id)
-            .partition(|id| known.foreign.contains(id));
-        (!foreign.is_empty() && foreign.len() >= own.len()).then_some(foreign)
+            .partition(|id| known.foreign.contains_key(id));
+        let is_outvoted = !foreign.is_empty() && foreign.len() >= own.len();
+        let is_replaced = known.foreign.values().any(|peer| peer.has_forced)
+            && known.untried.is_empty()
+            && known.leaderless_ticks.is_none();
+        if !is_outvoted && !is_replaced {
+            return Ok(());
+        }
+        let describe = |(id, peer): (&u64, &ForeignPeer)| {
+            describe_peer(&format!("member {id:016x}"), peer.report)
+        };
+        Err(MemberError::OtherHistory {
+            own: progress.last_entry,
+            others: known.foreign.iter().map(describe).collect(),
+        })
     }
 
     /// Returns the request id for the entry that raises the cluster version to 0.6. Members without an id take it as theirs, so it

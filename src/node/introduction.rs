@@ -34,6 +34,10 @@ impl Node {
             };
             self.propose(command, deadline).await?;
         }
+        if !self.has_caught_up() {
+            // The barrier preceded the first entry of a restored cluster.
+            self.wait_until_caught_up(deadline).await?;
+        }
         Ok(())
     }
 

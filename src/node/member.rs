@@ -6,7 +6,9 @@ use super::compaction::AutoCompactor;
 use super::corruption_check::CorruptionChecker;
 use super::event_loop::{DeferredEventLoopWork, EventLoop};
 use super::failure::MemberError;
+use super::histories::{PeerHistories, RaftProgress};
 use super::join;
+use super::join::recovered_start::RecoveredMember;
 use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
 use super::open_store::{initial_members, open, open_as};
@@ -101,8 +103,8 @@ impl RunningMember {
     /// - The member is the only one in its cluster.
     /// - The member advertises no client URLs, so its peers could not recognise it anyway.
     ///
-    /// Any other member that has no store must first call [`confirm_first_start`](super::confirm_first_start), and must
-    /// then start with [`RunningMember::start_as`].
+    /// Any other member that has no store must first ask its peers, and must then start with
+    /// [`RunningMember::start_as`].
     ///
     /// # Errors
     /// Returns [`MemberError::Blank`] if the peers must be asked first,
@@ -134,25 +136,29 @@ impl RunningMember {
         peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
-        let options = (options.into(), AuditLog::default());
-        RunningMember::start_audited(options, config, disk, clock, observer, peer_tls, stop).await
+        let store = OpenedStore::open(&config, options.into(), peer_tls.is_some(), disk).await?;
+        let audit = AuditLog::default();
+        RunningMember::start_audited(store, audit, config, clock, observer, peer_tls, stop).await
     }
 
-    /// Starts a member like [`RunningMember::start_as`]. In addition, the member writes each auth change that it
-    /// applies to the audit log `audit`.
+    /// Starts a member from its `store`. The member writes each auth change that it applies to the audit log `audit`.
     pub(crate) async fn start_audited(
-        (options, audit): (StartOptions, AuditLog),
+        store: OpenedStore,
+        audit: AuditLog,
         mut config: Config,
-        disk: Disk,
         clock: Clock,
         observer: Arc<dyn Observer>,
         peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
-        let machine = (&disk, &clock);
-        let (storage, loaded, commits) =
-            prepare_store(&mut config, options, tls, machine, &*observer, &audit).await?;
+        let OpenedStore {
+            options,
+            disk,
+            storage,
+            loaded,
+            commits,
+        } = prepare_store(store, &mut config, tls, &clock, &*observer, &audit).await?;
         let own = options.version_config.version;
         let (id, applied) = (config.member_id, loaded.image.meta.applied_index);
         observer.observe(ObservedEvent::Started { id, applied });
@@ -166,7 +172,7 @@ impl RunningMember {
         let (view, views) = watched(Arc::clone(&first));
         let (defragments, swept_revision) = (watched(false).0, watched(0).0);
         let progress = (defragments.watched(), swept_revision.watched());
-        let first = (first, log.published.keys().copied());
+        let first = (first, peer_histories(&config, &state, &raft, &log));
         let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, progress, tls);
         let mut peers = PeerTransport::new(&config, tls.cloned(), events.clone(), &clock, &common);
         peers.connect_at_start(&config, &state);
@@ -227,6 +233,20 @@ impl RunningMember {
             task: spawn_on_own_thread(event_loop.run()),
         })
     }
+}
+
+fn peer_histories(
+    config: &Config,
+    state: &State,
+    raft: &RawNode<RaftLogStore>,
+    log: &LogAtStart,
+) -> PeerHistories {
+    PeerHistories::new(
+        (config.member_id, !config.advertise_client.is_empty()),
+        state,
+        log.published.keys().copied(),
+        RaftProgress::of(raft, state),
+    )
 }
 
 /// Returns the status of a member that has just started and knows no leader.
@@ -308,31 +328,68 @@ fn restore(
     Ok(state)
 }
 
-/// Opens or creates the member's store. If `--force-new-cluster` is set, the function also makes this member the only
-/// member of a new cluster. Finally, it copies the cluster id and the member id from the store into `config`.
-async fn prepare_store(
-    config: &mut Config,
+/// The store of a member that has not started yet.
+pub(crate) struct OpenedStore {
     options: StartOptions,
+    disk: Disk,
+    storage: Storage,
+    loaded: LoadedStore,
+    commits: DatabaseCommitCounter,
+}
+
+impl OpenedStore {
+    /// Opens or creates the store on `disk`.
+    pub(crate) async fn open(
+        config: &Config,
+        options: StartOptions,
+        uses_tls: bool,
+        disk: Disk,
+    ) -> Result<OpenedStore, MemberError> {
+        let (storage, loaded, commits) = if options.force_new_cluster {
+            // Do not check that the store belongs to the configured member. For the recovery, the store may have been moved
+            // to a machine with another name and address.
+            match open_as((0, 0), (&[], Version::OLDEST), false, &disk).await {
+                Err(MemberError::Open {
+                    cause: StorageError::Unclaimed,
+                    ..
+                }) => return Err(MemberError::NothingToRecover),
+                opened => opened?,
+            }
+        } else {
+            let is_unknown = options.is_unknown;
+            open_or_create_store(config, options.version_config, uses_tls, &disk, is_unknown)
+                .await?
+        };
+        Ok(OpenedStore {
+            options,
+            disk,
+            storage,
+            loaded,
+            commits,
+        })
+    }
+
+    /// Returns the member if it is restored or forced, and must ask its peers before it starts.
+    pub(crate) fn recovered_member(
+        &self,
+        config: &Config,
+    ) -> Result<Option<RecoveredMember>, MemberError> {
+        let has_force_flag = self.options.force_new_cluster;
+        RecoveredMember::find(config, has_force_flag, &self.storage, &self.loaded)
+    }
+}
+
+/// Carries out `--force-new-cluster` if it is set. Then copies the cluster id and the member id from the store into `config`.
+async fn prepare_store(
+    mut store: OpenedStore,
+    config: &mut Config,
     tls: Option<&ClientTls>,
-    (disk, clock): (&Disk, &Clock),
+    clock: &Clock,
     observer: &dyn Observer,
     audit: &AuditLog,
-) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
-    let (version_config, is_unknown) = (options.version_config, options.is_unknown);
-    let (storage, loaded, commits) = match options.force_new_cluster {
-        // Do not check that the store belongs to the configured member. For the recovery, the store may have been moved
-        // to a machine with another name and address.
-        true => match open_as((0, 0), (&[], Version::OLDEST), false, disk).await {
-            Err(MemberError::Open {
-                cause: StorageError::Unclaimed,
-                ..
-            }) => return Err(MemberError::NothingToRecover),
-            opened => opened?,
-        },
-        false => {
-            open_or_create_store(config, version_config, tls.is_some(), disk, is_unknown).await?
-        }
-    };
+) -> Result<OpenedStore, MemberError> {
+    let options = store.options;
+    let version_config = options.version_config;
     let forced = options.force_new_cluster.then(|| {
         let members = initial_members(&config.members, tls.is_some()).into_iter();
         let mut records = members.map(|(_, record)| record);
@@ -348,14 +405,16 @@ async fn prepare_store(
             audit,
         }
     });
-    let loaded = recovery::apply_flag(forced, (&storage, &commits, disk), loaded).await?;
-    check_synced("the recovered store", disk, observer);
+    let files = (&store.storage, &store.commits, &store.disk);
+    store.loaded = recovery::apply_flag(forced, files, store.loaded).await?;
+    check_synced("the recovered store", &store.disk, observer);
+    let loaded = &store.loaded;
     let (own, cluster) = (version_config.version, loaded.image.meta.cluster_version());
     if own < cluster {
         return Err(MemberError::Outdated { own, cluster });
     }
     (config.cluster_id, config.member_id) = (loaded.cluster_id, loaded.member_id);
-    Ok((storage, loaded, commits))
+    Ok(store)
 }
 
 /// Opens the member's store, or creates it if it is missing.

@@ -6,11 +6,11 @@ use super::failure::MemberError;
 use crate::audit::AuditLog;
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{Disk, blocking, random_u64};
-use crate::state::{MemberRecord, ResponseUse, State, Version, revision_floor};
+use crate::state::{MemberRecord, ResponseUse, State, UncommittedTail, Version, revision_floor};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage};
 
 /// Maximum total size of the log entries read in one batch, in bytes.
-const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
+pub(super) const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
 
 /// Minimum amount by which `--force-new-cluster` raises the auth revision, in order to invalidate all JWTs of the
 /// former cluster. The amount exceeds any realistic number of auth changes that the surviving member may have missed.
@@ -54,10 +54,7 @@ pub(super) async fn apply_flag(
     let number = match (forced, storage.is_forced()?) {
         (None, false) => return Ok(loaded),
         (None, true) => blocking(|| storage.set_forced(false))?,
-        // A joining member has no members in its store until it has received a snapshot.
-        (Some(_), _) if loaded.last_index == 0 || loaded.image.members.is_empty() => {
-            return Err(MemberError::NothingToRecover);
-        }
+        (Some(_), _) if is_empty(&loaded) => return Err(MemberError::NothingToRecover),
         (Some(_), true) => {
             tracing::warn!(
                 "--force-new-cluster is ignored, because it was also set at the previous start: remove the flag; to \
@@ -75,6 +72,16 @@ pub(super) async fn apply_flag(
     Ok(loaded)
 }
 
+/// Whether `--force-new-cluster` takes effect on this store.
+pub(super) fn is_forced_now(storage: &Storage, loaded: &LoadedStore) -> Result<bool, MemberError> {
+    Ok(!is_empty(loaded) && !storage.is_forced()?)
+}
+
+fn is_empty(loaded: &LoadedStore) -> bool {
+    // A joining member has no members in its store until it has received a snapshot.
+    loaded.last_index == 0 || loaded.image.members.is_empty()
+}
+
 async fn force_new_cluster(
     forced: ForceNewClusterInputs<'_>,
     storage: &Storage,
@@ -89,7 +96,7 @@ async fn force_new_cluster(
     // Apply the whole log. The commit index on disk may be out of date, so an entry beyond it may have been committed
     // and acknowledged to a client before a crash.
     let (last_index, audit) = (former.last_index, forced.audit);
-    blocking(|| apply_log(storage, &mut state, last_index, observer, audit))?;
+    let tail = blocking(|| apply_log(storage, &mut state, &former, observer, audit))?;
     let (own, cluster) = (forced.version, state.version());
     if own < cluster {
         return Err(MemberError::Outdated { own, cluster });
@@ -100,12 +107,8 @@ async fn force_new_cluster(
     state.apply(last_index + 1, term, None, &storage.reader()?)?;
     warn_if_moved(state.member(id), &forced.configured, id);
     let step = REVISION_STEP_MIN + random_u64() % REVISION_STEP_SPREAD;
-    let (meta, writes) = state.force_new_cluster(
-        id,
-        forced.configured,
-        step,
-        revision_floor(forced.unix_nanos),
-    );
+    let floor = revision_floor(forced.unix_nanos);
+    let (meta, writes) = state.force_new_cluster(id, forced.configured, tail, step, floor);
     assert!(
         meta.applied_index > last_index,
         "the forced change must have a log index of its own"
@@ -118,7 +121,8 @@ async fn force_new_cluster(
     audit.sync_changes().await;
     // The cluster gets a new random id. Members of the former cluster therefore cannot connect, not even those that
     // were added in log entries that this member never received.
-    let loaded = blocking(|| storage.commit_new_cluster(&former, random_u64().max(1), &meta))?;
+    let cluster_id = random_u64().max(1);
+    let loaded = blocking(|| storage.commit_new_cluster(&former, cluster_id, &meta, floor))?;
     tracing::warn!(
         removed_members,
         last_index,
@@ -147,24 +151,27 @@ fn warn_if_moved(stored: Option<&MemberRecord>, configured: &MemberRecord, id: u
     }
 }
 
-/// Applies the entries of the raft log to `state`, up to and including `last_index`. Uncommitted entries are applied
-/// too. The resulting writes are only added to the store's write buffer; this function does not commit them.
+/// Applies the whole raft log of `loaded` to `state`, and returns the part that may never have been committed. The
+/// resulting writes are only added to the store's write buffer; this function does not commit them.
 ///
 /// # Errors
 /// Returns an error if an entry cannot be read or decoded.
 pub(super) fn apply_log(
     storage: &Storage,
     state: &mut State,
-    last_index: u64,
+    loaded: &LoadedStore,
     observer: &dyn Observer,
     audit: &AuditLog,
-) -> Result<(), MemberError> {
+) -> Result<UncommittedTail, MemberError> {
+    let last_index = loaded.last_index;
+    let mut tail = UncommittedTail::new(loaded.member_id, loaded.hard_state.commit);
     while state.meta().applied_index < last_index {
         let next = state.meta().applied_index + 1;
         for entry in storage.entries(next, last_index + 1, ENTRY_BATCH_BYTES_MAX)? {
             let (index, term) = (entry.index, entry.term);
             let command = command_in(&entry);
             let command = command.map_err(|cause| MemberError::Entry { index, cause })?;
+            tail.before_entry(state);
             let applied = state.apply_for(
                 ResponseUse::Unused,
                 index,
@@ -173,6 +180,7 @@ pub(super) fn apply_log(
                 &storage.reader()?,
             )?;
             storage.buffer_writes(&applied.writes);
+            tail.after_entry(&applied.writes);
             if let Some(command) = &command {
                 audit.applied(command, &applied, &state.meta());
             }
@@ -184,5 +192,5 @@ pub(super) fn apply_log(
             });
         }
     }
-    Ok(())
+    Ok(tail)
 }

@@ -47,12 +47,12 @@ pub(super) struct SharedNodeState {
 
 impl SharedNodeState {
     /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
-    /// state at startup, and `published` has the members whose client URLs are in the log after it.
+    /// state at startup.
     /// `boot_nonce` is a random number that is chosen each time the member starts.
     pub(super) fn new(
         config: &Config,
         version: Version,
-        (first, published): (Arc<ReadView>, impl Iterator<Item = u64>),
+        (first, histories): (Arc<ReadView>, PeerHistories),
         boot_nonce: u64,
         clock: &Clock,
         (defragments, swept_revision): (WatchChannelReceiver<bool>, WatchChannelReceiver<i64>),
@@ -62,11 +62,7 @@ impl SharedNodeState {
         SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
-            histories: Arc::new(PeerHistories::new(
-                (config.member_id, !config.advertise_client.is_empty()),
-                state,
-                published,
-            )),
+            histories: Arc::new(histories),
             entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl)),
             last_barrier: Arc::new(LastBarrier::new(clock.clone())),
             clock: clock.clone(),

@@ -1,13 +1,15 @@
-//! First start of a member that joins a cluster or bootstraps one with other members. The member waits for its peers to
-//! confirm that it has never run before. It already listens on its ports during that wait, so that bootstrapping members
-//! can answer each other and monitoring can see why the member is not ready.
+//! First start of a member that joins a cluster, or begins a history as a new, restored or forced member. It already listens
+//! while it asks its peers, so that such members can answer each other and monitoring can see why a member is not ready.
 
 use super::binding::ListenerList;
 use super::listeners::{Listeners, peer_options};
 use super::parts::{MemberTlsConfig, ServerError, WaitCallback};
 use crate::api;
-use crate::config::{Config, RollingUpgradeConfig};
-use crate::node::{confirm_first_start, fetch_ids, first_start_peer_router};
+use crate::config::{Config, OptionalMemberConfig, RollingUpgradeConfig};
+use crate::node::{
+    MemberError, RecoveredMember, RunningMember, confirm_first_start, fetch_ids,
+    first_start_peer_router,
+};
 use crate::platform::{Listener, ServeOptions, serve_for_now, watched};
 use axum::Router;
 use std::pin::pin;
@@ -26,7 +28,7 @@ const QUIET_TIME_MAX: Duration = Duration::from_secs(1);
 /// before.
 pub(super) async fn wait_for_peers(
     config: &Config,
-    version_config: RollingUpgradeConfig,
+    extras: &OptionalMemberConfig,
     tls: &MemberTlsConfig,
     (peers, listeners): (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,
@@ -35,15 +37,14 @@ pub(super) async fn wait_for_peers(
     let (reason, reason_receiver) = watched(String::new());
     let (peer_router, client_router) = (
         first_start_peer_router(config.cluster_id),
-        api::waiting_router(reason_receiver, version_config.version),
+        api::waiting_router(reason_receiver, extras.age.version),
     );
-    let for_peers = |secure| peer_options(config, tls.peers.clone().filter(|_| secure));
-    let peers = serve_temporarily(peers, &peer_router, &for_peers);
+    let peers = serve_peers(peers, &peer_router, config, tls);
     let clients = serve_clients(listeners, &client_router, tls);
     let confirmed = tokio::select! {
         biased;
         _ = stop.wait_for(|stop| *stop) => None,
-        confirmed = confirm_first_start(config, version_config, tls.to_peers.as_ref(), |text| {
+        confirmed = confirm_first_start(config, extras, tls.to_peers.as_ref(), |text| {
             on_wait(text);
             reason.set(text.to_owned());
         }) => Some(confirmed),
@@ -85,6 +86,40 @@ pub(super) async fn join(
         joined
     };
     Ok(joined.transpose()?.map(|()| (peers, listeners)))
+}
+
+/// Awaits `start` once the peers of the `recovered` member allow it, and answers them until it has started. Its clients wait,
+/// because that takes only a few election timeouts. Returns `None` if `stop` was signalled.
+pub(super) async fn ask_and_start(
+    recovered: &RecoveredMember,
+    config: &Config,
+    tls: &MemberTlsConfig,
+    peers: ListenerList,
+    stop: &mut watch::Receiver<bool>,
+    start: impl Future<Output = Result<RunningMember, MemberError>>,
+) -> Result<Option<(RunningMember, ListenerList)>, ServerError> {
+    let peers = serve_peers(peers, &recovered.router(), config, tls);
+    let asked = tokio::select! {
+        biased;
+        _ = stop.wait_for(|stop| *stop) => None,
+        asked = recovered.ask_peers(config, tls.to_peers.as_ref()) => Some(asked),
+    };
+    let started = match asked {
+        Some(Ok(())) => start.await.map(Some),
+        refused_or_stopped => refused_or_stopped.transpose().map(|_| None),
+    };
+    let peers = reclaim_listeners(peers).await?;
+    Ok(started?.map(|member| (member, peers)))
+}
+
+fn serve_peers(
+    peers: ListenerList,
+    router: &Router,
+    config: &Config,
+    tls: &MemberTlsConfig,
+) -> TemporaryServers {
+    let options = |secure| peer_options(config, tls.peers.clone().filter(|_| secure));
+    serve_temporarily(peers, router, &options)
 }
 
 fn serve_clients(

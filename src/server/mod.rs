@@ -15,7 +15,9 @@ use crate::config::{
 };
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
-use crate::node::{MemberError, Node, NodeError, RunningMember, StartOptions, reset_root_password};
+use crate::node::{
+    MemberError, Node, NodeError, OpenedStore, RunningMember, StartOptions, reset_root_password,
+};
 use crate::platform::{WatchChannelReceiver, watched};
 use binding::{ListenerList, listen_mixed};
 use listeners::{Listeners, peer_options, serve_peers, spawn_all};
@@ -157,8 +159,7 @@ async fn run_member(
 
 /// Starts the member, and returns it together with the listeners.
 ///
-/// A member that has no data first waits until its peers confirm that it is really new. Otherwise it could be a former
-/// member that has lost its data. Returns `None` if `stop` is signalled during that wait.
+/// A member that is new, restored or forced first asks its peers. Returns `None` if `stop` is signalled meanwhile.
 async fn start_member(
     (extras, on_wait, audit): (&OptionalMemberConfig, WaitCallback<'_>, &AuditLog),
     mut config: Config,
@@ -174,33 +175,40 @@ async fn start_member(
         force_new_cluster: extras.force_new_cluster,
         ..StartOptions::default()
     };
-    loop {
-        let member = RunningMember::start_audited(
-            (options, audit.clone()),
-            config.clone(),
-            parts.disk.clone(),
-            parts.clock.clone(),
-            Arc::clone(&parts.observer),
-            parts.tls.to_peers.clone(),
-            stop_member.clone(),
-        );
-        match member.await {
+    let tls = &parts.tls;
+    let store = loop {
+        let uses_tls = tls.to_peers.is_some();
+        match OpenedStore::open(&config, options, uses_tls, parts.disk.clone()).await {
             Err(MemberError::Blank) => {}
-            started => return Ok(Some((started?, ports))),
+            opened => break opened?,
         }
-        let tls = &parts.tls;
         let confirmed = match config.joins {
             true => first_start::join(&mut config, version_config, tls, ports, stop).await?,
             false => {
-                first_start::wait_for_peers(&config, version_config, tls, ports, stop, on_wait)
-                    .await?
+                first_start::wait_for_peers(&config, extras, tls, ports, stop, on_wait).await?
             }
         };
         let Some(returned) = confirmed else {
             return Ok(None);
         };
         (ports, options.is_unknown) = (returned, true);
-    }
+    };
+    let recovered = store.recovered_member(&config)?;
+    let start = RunningMember::start_audited(
+        store,
+        audit.clone(),
+        config.clone(),
+        parts.clock.clone(),
+        Arc::clone(&parts.observer),
+        tls.to_peers.clone(),
+        stop_member,
+    );
+    let Some(recovered) = recovered.filter(|_| !extras.ignores_running_peers) else {
+        return Ok(Some((start.await?, ports)));
+    };
+    let (peers, clients) = ports;
+    let started = first_start::ask_and_start(&recovered, &config, tls, peers, stop, start).await?;
+    Ok(started.map(|(member, peers)| (member, (peers, clients))))
 }
 
 fn audit_handshakes(mut tls: MemberTlsConfig, audit: &AuditLog) -> MemberTlsConfig {

@@ -191,11 +191,7 @@ impl State {
             }
             Op::TokenRefresh(tokens) => auth.token_refresh(index, &tokens, effects),
             Op::TokenExpire(tokens) => auth.token_expire(&tokens, effects),
-            Op::SkipRevisions(floor) => {
-                if std::mem::take(&mut self.skips_revisions) {
-                    self.kv.skip_revisions(floor);
-                }
-            }
+            Op::SkipRevisions(floor) => self.skip_revisions(floor, effects),
             Op::V2(command) => return Ok(self.execute_v2(*command, effects)),
             Op::ClusterVersion(version) => {
                 self.version = self.version.max(version);

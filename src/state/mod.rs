@@ -39,6 +39,7 @@ mod recovery;
 mod response_size;
 mod revision_skip;
 mod role_set;
+mod uncommitted_tail;
 pub mod v2;
 mod values;
 mod version;
@@ -60,8 +61,9 @@ pub use password::PasswordHash;
 pub(crate) use quota::Growth;
 pub use record::*;
 pub(crate) use response_size::{MeteredValues, RESPONSE_BYTES_MAX, ReturnedReads};
-pub(crate) use revision_skip::{SKIP_MIN, is_skip_end, revision_floor};
+pub(crate) use revision_skip::{SKIP_MIN, is_skip_end, revision_floor, skip_counter};
 pub use role_set::RoleSet;
+pub(crate) use uncommitted_tail::UncommittedTail;
 pub use values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 pub use version::{ParseVersionError, Version};
 
@@ -123,7 +125,7 @@ impl State {
             applied_term: meta.applied_term,
             digest: meta.digest,
             version: meta.cluster_version(),
-            is_newly_restored: meta.version == Version::RESTORED,
+            is_newly_restored: meta.version != meta.cluster_version(),
             skips_revisions: meta.skips_revisions,
             history: meta.history,
             auth: AuthStore::restore(&meta, users, roles, tokens),
@@ -208,6 +210,7 @@ impl State {
             history: self.history,
             skips_revisions: self.skips_revisions,
             version: match self.is_newly_restored {
+                true if self.version == Version::V0_10 => Version::RESTORED_AT_0_10,
                 true => Version::RESTORED,
                 false => self.version,
             },

@@ -183,6 +183,7 @@ impl StateMeta {
     /// maintenance roles permit.
     pub(crate) fn cluster_version(&self) -> Version {
         match self.version {
+            Version::RESTORED_AT_0_10 => Version::V0_10,
             Version::RESTORED if self.skips_revisions => Version::V0_6,
             Version::RESTORED if self.maintenance_roles.is_empty() => Version::OLDEST,
             Version::RESTORED => MaintenanceRole::SINCE,
@@ -200,7 +201,11 @@ impl StateMeta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
-            version: Version::RESTORED,
+            version: if skips_revisions {
+                Version::RESTORED_AT_0_10
+            } else {
+                Version::RESTORED
+            },
             history: ClusterHistory {
                 origin: (self.digest ^ u64::from(skips_revisions)).max(1),
                 id: HistoryId::Pending,

@@ -1,16 +1,24 @@
 //! The state of a recovered cluster: the change for `--force-new-cluster`, which makes one member the only member of a
 //! new cluster, and what a restored cluster has yet to do.
 
-use super::State;
+use super::effects::ApplyEffects;
 use super::history::ClusterHistory;
+use super::name::ROOT;
 use super::outcome::StoreWrite;
 use super::record::{MemberRecord, MemberRole, StateMeta};
-use super::revision_skip::skip_end;
+use super::{State, UncommittedTail, Version};
 use crate::planted::{Bug, planted};
 
 impl State {
     pub(crate) fn history(&self) -> ClusterHistory {
         self.history
+    }
+
+    /// Returns the auth revision in the backup from which the cluster was restored. A restore dates every user at that
+    /// revision. If `root` has been created since, the result is one that no other cluster has had.
+    pub(crate) fn backup_auth_revision(&self) -> Option<u64> {
+        let created = self.auth.created_revision(&ROOT.into());
+        created.filter(|_| self.history.origin != 0)
     }
 
     /// Whether the next command is the first since a restore, and so changes the auth revision.
@@ -33,6 +41,22 @@ impl State {
         self.kv.skips.count_back(self.kv.revision, count)
     }
 
+    /// Returns the revision to compact at for a client that asks for `revision`, which a recovery may have skipped.
+    pub(crate) fn compaction_target(&self, revision: i64) -> i64 {
+        self.kv.skips.close_gap(revision)
+    }
+
+    /// Applies `Op::SkipRevisions`.
+    pub(super) fn skip_revisions(&mut self, floor: i64, effects: &mut ApplyEffects) {
+        if std::mem::take(&mut self.skips_revisions) {
+            self.kv.skip_revisions(floor);
+            if self.version >= Version::V0_10 {
+                let rows = self.v2.skip_indexes(floor).into_iter();
+                effects.writes.extend(rows.map(StoreWrite::V2));
+            }
+        }
+    }
+
     /// Computes the new metadata and the store writes for `--force-new-cluster`. They make these changes:
     ///
     /// - All members except `survivor` are removed, and `survivor` becomes a voter.
@@ -41,7 +65,7 @@ impl State {
     ///   removed from the cluster.
     /// - All auth tokens become invalid, because the survivor may have missed log entries that revoked them. Simple
     ///   tokens are deleted. JWTs are invalidated by adding `revision_step` to the auth revision.
-    /// - The key-value revision skips to `revision_floor` or above.
+    /// - The key-value revision and the v2 index skip to `revision_floor` or above. The writes of `tail` follow the skip.
     ///
     /// `revision_step` must exceed the number of auth changes that the survivor has missed. Otherwise a JWT that the
     /// former cluster issued after those changes could stay valid.
@@ -49,6 +73,7 @@ impl State {
         &self,
         survivor: u64,
         configured: MemberRecord,
+        tail: UncommittedTail,
         revision_step: u64,
         revision_floor: i64,
     ) -> (StateMeta, Vec<StoreWrite>) {
@@ -57,19 +82,19 @@ impl State {
             ..MemberRecord::default()
         };
         let others = self.members().filter(|(id, _)| *id != survivor);
-        let mut writes: Vec<StoreWrite> = others
-            .map(|(id, _)| StoreWrite::Member(id, removed.clone()))
-            .collect();
+        let (before, mut writes) = tail.skip(self.meta(), revision_floor);
+        writes.extend(others.map(|(id, _)| StoreWrite::Member(id, removed.clone())));
+        // Members of the oldest version can still join, and cannot store v2 rows.
+        if self.version >= Version::V0_2 {
+            let rows = self.v2.clone().skip_indexes(revision_floor);
+            writes.extend(rows.into_iter().map(StoreWrite::V2));
+        }
         let own = MemberRecord {
             name: configured.name.clone(),
             role: MemberRole::Voter,
             ..self.member(survivor).cloned().unwrap_or(configured)
         };
         writes.push(StoreWrite::Member(survivor, own));
-        let before = StateMeta {
-            kv_revision: skip_end(self.kv.revision, revision_floor),
-            ..self.meta()
-        };
         if planted(Bug::RecoveryKeepsTokensA) {
             return (before, writes);
         }

@@ -3,6 +3,8 @@
 //!
 //! No record lists the skips, because a backup in etcd's format could not hold it. A skip is a gap in the key history that ends at
 //! a round number, which a damaged history is unlikely to do.
+//!
+//! The raft term and the v2 index skip in the same way.
 
 use std::sync::Arc;
 
@@ -32,6 +34,13 @@ pub(super) fn skip_end(revision: i64, floor: i64) -> i64 {
         _ => revision + SKIP_MIN,
     };
     (lowest / SKIP_UNIT + 1) * SKIP_UNIT
+}
+
+/// Like [`skip_end`], for the raft term or the v2 index.
+pub(crate) fn skip_counter(counter: u64, floor: i64) -> u64 {
+    // No cluster reaches this limit, but a damaged backup can.
+    let counter = counter.min(1 << 62).cast_signed();
+    skip_end(counter, floor).unsigned_abs()
 }
 
 /// Whether a gap in the key history that ends with `revision` is a skip.
@@ -79,6 +88,19 @@ impl RevisionSkips {
         })
     }
 
+    /// Returns the revision that `revision` would be if the skip that contains it had not happened. A client that subtracts
+    /// from the current revision means that one.
+    pub(super) fn close_gap(&self, revision: i64) -> i64 {
+        let skips = self.0.iter().rev();
+        skips.fold(revision, |it, (last, end)| {
+            if *last < it && it < *end {
+                it - (end - last)
+            } else {
+                it
+            }
+        })
+    }
+
     /// If `revision` was skipped, returns the revision at which the cluster continued.
     pub(super) fn end_of(&self, revision: i64) -> Option<i64> {
         let mut skips = self.0.iter();
@@ -109,6 +131,13 @@ mod tests {
         let skips = RevisionSkips([(3, 100), (101, 200)].into());
         let revisions = [0, 1, 2, 3, 4, 5].map(|count| skips.count_back(201, count));
         assert_eq!(revisions, [201, 200, 101, 100, 3, 2]);
+    }
+
+    #[test]
+    fn skipped_revision_maps_to_the_one_that_it_would_be_without_the_skips() {
+        let skips = RevisionSkips([(5, 100), (101, 200)].into());
+        let revisions = [201, 200, 199, 198, 195, 101, 99, 5].map(|it| skips.close_gap(it));
+        assert_eq!(revisions, [201, 200, 100, 4, 1, 101, 4, 5]);
     }
 
     #[test]

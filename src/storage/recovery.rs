@@ -4,7 +4,7 @@
 use super::load::{self, MetaTable};
 use super::tables::{CLUSTER_KEY, FORCED_KEY};
 use super::{CommitDurability, LoadedStore, Storage, StorageError};
-use crate::state::StateMeta;
+use crate::state::{StateMeta, skip_counter};
 use raft::eraftpb::HardState;
 use redb::ReadableDatabase as _;
 
@@ -38,6 +38,7 @@ impl Storage {
     /// - It stores the new cluster's first state: the contents of the write buffer, and the metadata `meta`.
     /// - It empties the raft log, because replaying that log would not produce this state. Members that join later
     ///   receive a snapshot.
+    /// - It raises the term to `floor` or above.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -46,11 +47,12 @@ impl Storage {
         former: &LoadedStore,
         cluster_id: u64,
         meta: &StateMeta,
+        floor: i64,
     ) -> Result<LoadedStore, StorageError> {
         let hard_state = HardState {
-            term: former.hard_state.term.max(meta.applied_term),
+            term: skip_counter(former.hard_state.term, floor),
             commit: meta.applied_index,
-            ..former.hard_state.clone()
+            ..HardState::default()
         };
         let transaction = self.begin(CommitDurability::Synced)?;
         let mut tables = transaction.tables();

@@ -5,7 +5,7 @@ mod progress;
 use super::error::ProgramError;
 use super::output::print_line;
 use super::signals;
-use gatehouse::internal::mirror::{AccessComparison, Mirror};
+use gatehouse::internal::mirror::{AccessCheck, Mirror};
 use gatehouse_args::commands::mirror::MirrorArgs;
 use gatehouse_args::usage::usage_error;
 use progress::ProgressReporter;
@@ -23,7 +23,7 @@ pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     let settings = args
         .settings()
         .unwrap_or_else(|error| usage_error(error).exit());
-    let access = AccessComparison::new(&settings).unwrap_or_else(|error| usage_error(error).exit());
+    let access = AccessCheck::new(&settings).unwrap_or_else(|error| usage_error(error).exit());
     let mirror = Mirror::new(settings).unwrap_or_else(|error| usage_error(error).exit());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,7 +1,7 @@
 //! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
 use gatehouse::internal::mirror::{
-    AccessVerdict, MEASUREMENT_AGE_MAX, MirrorPhase, MirrorProgress, MirrorReport,
+    AccessVerdict, AuthRevision, MEASUREMENT_AGE_MAX, MirrorPhase, MirrorProgress, MirrorReport,
 };
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::Duration;
@@ -12,9 +12,6 @@ const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Maximum number of conflicts whose keys are printed in one `LOG_INTERVAL`. All conflicts are counted.
 const CONFLICT_LINES_MAX: u32 = 100;
-
-/// Maximum number of differences between the clusters' users and roles that one message lists.
-const DIFFERENCES_MAX: usize = 20;
 
 /// Prints the progress of a `gatehouse mirror` run to standard error.
 pub(super) struct ProgressReporter {
@@ -28,7 +25,7 @@ pub(super) struct ProgressReporter {
     /// The error that was last printed. It is kept so that the same error is not printed twice in a row.
     last_error: Option<String>,
     compares_access: bool,
-    /// The latest comparison of users and roles and the time at which it began, unless it is outdated.
+    /// The latest check of the auth revision and the time at which it began, unless it is outdated.
     access: Option<(AccessVerdict, Instant)>,
 }
 
@@ -86,17 +83,8 @@ impl ProgressReporter {
 
     pub(super) fn report_access(&mut self, verdict: AccessVerdict, began: Instant) {
         let is_new = self.access.as_ref().map(|(last, _)| last) != Some(&verdict);
-        if let (true, AccessVerdict::Wider(differences)) = (is_new, &verdict) {
-            let listed = differences[..differences.len().min(DIFFERENCES_MAX)].join(", ");
-            let more = if differences.len() > DIFFERENCES_MAX {
-                ", and more"
-            } else {
-                ""
-            };
-            self.print_message(&format!(
-                "unlike the source, the destination has {listed}{more}; change it there, or use --skip-auth-check if \
-                 that is intended"
-            ));
+        if let Some(advice) = advice(verdict).filter(|_| is_new) {
+            self.print_message(&advice);
         }
         let before = self.line();
         self.access = (began.elapsed() < MEASUREMENT_AGE_MAX).then_some((verdict, began));
@@ -137,17 +125,12 @@ impl ProgressReporter {
         match verdict {
             _ if self.is_outdated => "waiting for the clusters: the lag is unknown".to_owned(),
             _ if !is_zero || !self.compares_access => progress.to_string(),
-            Some(AccessVerdict::NoWider) => progress.to_string(),
-            Some(AccessVerdict::Denied) => {
-                "following: the keys are copied, but comparing users and roles needs the role root; use such a user, or \
-                 --skip-auth-check"
+            Some(AccessVerdict::Current) => progress.to_string(),
+            Some(_) => {
+                "following: the keys are copied, but the destination may allow more than the source"
                     .to_owned()
             }
-            Some(AccessVerdict::Wider(_)) => {
-                "following: the keys are copied, but the destination allows more than the source"
-                    .to_owned()
-            }
-            None => "following: the keys are copied; comparing users and roles".to_owned(),
+            None => "following: the keys are copied; checking the auth revision".to_owned(),
         }
     }
 
@@ -164,6 +147,30 @@ impl ProgressReporter {
         let begin = if self.is_terminal { "\r\x1b[K" } else { "" };
         write(&format!("{begin}{text}\n"));
     }
+}
+
+/// Tells the operator how to get `0 revisions behind` after `verdict`.
+fn advice(verdict: AccessVerdict) -> Option<String> {
+    let (cause, revision) = match verdict {
+        AccessVerdict::Current => return None,
+        AccessVerdict::DestinationIsOpen => {
+            return Some(
+                "only the source has authentication; enable it in the destination".to_owned(),
+            );
+        }
+        AccessVerdict::Unconfirmed(revision @ AuthRevision::Known(_)) => (
+            "the destination was not restored from a backup with the source's current users and roles",
+            revision,
+        ),
+        AccessVerdict::Unconfirmed(revision @ AuthRevision::Unknown) => (
+            "the source does not tell the mirror's user whether its users and roles have changed",
+            revision,
+        ),
+    };
+    Some(format!(
+        "{cause}; repeat every change since the backup in the destination, also of passwords, and restart the mirror with \
+         --confirm-auth-revision={revision}"
+    ))
 }
 
 /// Returns the parts of `progress` whose change is logged at once: the phase, whether the lag is zero, whether

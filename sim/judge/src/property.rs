@@ -201,7 +201,7 @@ properties! {
     /// To test this, add `backups` to `checks`.
     P26 = "P26", "backups",
         "a backup did not restore the state that it was taken from",
-        "a backup restores all keys, leases, users and roles but no token, and a damaged backup is rejected";
+        "a backup restores all keys, leases, users and roles, also those of the v2 API, but no token, and a damaged backup is rejected";
     /// The metrics agree with the member's state and calls. The debug log names the user of each write, and contains no
     /// secret. To test these, add `metrics` and `log` to `checks`.
     P27 = "P27", "metrics and log",

@@ -6,7 +6,7 @@ use gatehouse_judge::calls::{self, Call, notes::V2_NO_VALUE};
 use gatehouse_judge::record::{AnnotationKind, History, Op, Outcome};
 use gatehouse_judge::{Refusal, words};
 use gatehouse_plans::matrix::{Cell, Phase, State, labels};
-use gatehouse_plans::plan::{Plan, PlanStep};
+use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep};
 use std::collections::BTreeMap;
 
 /// Says what is missing, if `plan` is that of a cell and its run does not prove the cell. Otherwise notes the callers' answers.
@@ -184,7 +184,7 @@ impl CellRun<'_> {
             Some(outcome) if has_worked(outcome) => Ok(CellAnswer::Allowed),
             Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message }) => {
                 // `docs/auth.md`: "Without a quorum, the call fails with `Unavailable`".
-                let is_unavailable = code == "Unavailable"
+                let is_unavailable = ExpectedOutcome::is_unavailable(code)
                     && is_from_member(message)
                     && (lacks_quorum || message.contains("interrupted by a snapshot"));
                 match is_denial(code, message) {

@@ -100,6 +100,12 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unknown,
             "etcdserver: the write was applied, but its response exceeds 2 GiB or the free memory for responses",
         )),
+        // `etcdctl snapshot save` repeats the call for ever after `Unavailable`.
+        ApiError::BackupWithoutQuorum => Some((
+            Code::Aborted,
+            "etcdserver: this member has no quorum, so its backup could lack acknowledged writes; if the other members \
+             are lost, stop it and run `gatehouse snapshot save FILE --data-dir DIR`",
+        )),
         ApiError::Learner => Some((
             Code::FailedPrecondition,
             "etcdserver: rpc not supported for learner",

@@ -41,7 +41,14 @@ impl Api {
         if call.needs_leader() && !self.has_leader() {
             return Err(NodeError::NoLeader.into());
         }
-        self.hold_until_caught_up(call.deadline()).await?;
+        match self.hold_until_caught_up(call.deadline()).await {
+            Err(NodeError::NoLeader | NodeError::Timeout)
+                if call.rpc() == "Snapshot" && !self.has_leader() =>
+            {
+                return Err(ApiError::BackupWithoutQuorum);
+            }
+            caught_up => caught_up?,
+        }
         if self.is_learner()
             && !matches!(call.rpc(), "Status" | "Snapshot" | "Range" | "RangeStream")
         {

@@ -226,6 +226,7 @@ impl Api {
             header: Some(self.view_header(&view)),
             enabled: view.state.auth_enabled(),
             auth_revision: view.state.auth_revision(),
+            backup_auth_revision: view.state.backup_auth_revision().unwrap_or(0),
         })
     }
 

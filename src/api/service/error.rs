@@ -101,6 +101,9 @@ pub(crate) enum ApiError {
     /// The write was applied, but its response has grown beyond a limit since it was measured.
     #[error("the response of an applied write is too large")]
     AppliedResponseTooLarge,
+    /// The member cannot tell whether a backup would have every acknowledged write.
+    #[error("a backup needs a quorum")]
+    BackupWithoutQuorum,
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,

@@ -167,7 +167,8 @@ impl Api {
         let is_full = self.is_full();
         let (header, _) = self.write(call, Op::Compact(revision)).await?;
         if physical || is_full {
-            self.node.await_compaction(revision).await?;
+            let compacted = self.node.view().state.meta().compact_revision;
+            self.node.await_compaction(revision.min(compacted)).await?;
         }
         let header = Some(header);
         Ok(pb::CompactionResponse { header })

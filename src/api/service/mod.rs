@@ -217,6 +217,10 @@ impl Api {
         }
         let resolved = self.resolve(call, self.node.view()).await?;
         let (caller, view) = (resolved.caller, resolved.view);
+        let op = match op {
+            Op::Compact(revision) => Op::Compact(view.state.compaction_target(revision)),
+            op => op,
+        };
         if planted_checks_early(&op) {
             view.state.permit(&caller, &op)?;
         }

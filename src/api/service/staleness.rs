@@ -1,4 +1,4 @@
-//! The default bound on staleness. A member that knows a user serves keys and backups only from a recent state, so that a
+//! The default bound on staleness. A member that knows a user serves keys only from a recent state, so that a
 //! revocation also holds at a member that has missed it. That includes `auth enable`, which needs a user.
 //!
 //! Status and MemberList have no such bound, because operators diagnose outages with them. Nor has a cluster without users,

@@ -3,7 +3,7 @@
 use crate::error::ArgsError;
 use crate::url::{HttpUrl, joined, require_same_scheme};
 use gatehouse::mirror::{
-    ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
+    AuthRevision, ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
     POSITION_KEY_PREFIX,
 };
 use std::path::PathBuf;
@@ -72,7 +72,11 @@ pub struct MirrorArgs {
     /// overwrite keys that differ. Applies to the first comparison only.
     #[arg(long)]
     overwrite: bool,
-    /// Report `0 revisions behind` even if the destination has users, roles or permissions that the source lacks.
+    /// Confirm that the destination has all changes of users and roles up to this auth revision of the source, or `unknown`
+    /// if the source reports none. A number is stored with the position.
+    #[arg(long, value_name = "REVISION")]
+    confirm_auth_revision: Option<AuthRevision>,
+    /// Report `0 revisions behind` whatever users and roles the clusters have.
     #[arg(long)]
     pub skip_auth_check: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
@@ -104,6 +108,7 @@ impl MirrorArgs {
             }
         };
         Ok(MirrorSettings {
+            confirmed_auth_revision: self.confirm_auth_revision,
             from: cluster_connection(
                 ("from", &self.from),
                 login("from-user", self.from_user)?,

@@ -1,6 +1,8 @@
 //! Flags for a member's identity, its listen addresses and cluster bootstrap.
 
-use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, supported};
+use super::flag::{
+    ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, ignored, rejected, supported,
+};
 use super::value::FlagValueType::{Bool, Count, Duration, List, Text, Urls};
 
 const DISCOVERY_ALTERNATIVE: &str = "list the members in --initial-cluster";
@@ -23,6 +25,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("initial-cluster-token", ALL, Text),
     supported("strict-reconfig-check", ALL, Bool),
     supported("force-new-cluster", ALL, Bool),
+    supported("ignore-running-peers", GATEHOUSE_ONLY, Bool),
+    supported("form-with-quorum", GATEHOUSE_ONLY, Bool),
     ignored("max-learners", SINCE_6, Count, &["1"], "the learner limit is always 1, because all members must use the same value"),
     rejected("discovery", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),
     rejected("discovery-srv", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),

@@ -3,6 +3,7 @@
 use super::EventLoop;
 use crate::node::barriers::RETRY_TICKS;
 use crate::node::failure::MemberError;
+use crate::node::histories::RaftProgress;
 use crate::node::proposal::Proposal;
 use crate::node::versions::required_version_for_internal;
 
@@ -33,9 +34,9 @@ impl EventLoop {
         self.raft.tick();
         self.peers.tick();
         self.stop_if_removed()?;
-        if let Some(others) = self.histories.outvoted_by(&self.applier.state) {
-            return Err(MemberError::OtherHistory { others });
-        }
+        let state = &self.applier.state;
+        let progress = RaftProgress::of(&self.raft, state);
+        (self.histories).tick(state, progress, self.peers.election_ticks())?;
         self.probe_peers_if_idle();
         self.tick_snapshots()?;
         self.proposals.prune(self.peers.election_ticks());

@@ -2,35 +2,26 @@
 //!
 //! A member without data may have run before and lost its data, including votes and acknowledgements that its peers
 //! rely on. A quorum that includes such a member could lose acknowledged writes. The member therefore asks its peers
-//! whether it has run before. It starts once enough peers to form a quorum with it have answered no, or have no data
-//! themselves.
+//! whether it has run before. If one of them has data, it starts once enough peers for a quorum have answered no. If none
+//! has, it waits for all, because a silent peer may hold the only copy of the cluster's data.
 
-use super::{fetch_members, lost_data_message, other_initial_members};
-use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
+use super::{fetch_members, lost_data_message, members_router, other_initial_members, reason_of};
+use crate::config::{Config, Member as ConfigMember, OptionalMemberConfig};
 use crate::node::failure::MemberError;
 use crate::node::histories::history_of;
 use crate::node::peer::service::cluster_mismatch_message;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::etcdserverpb as rpc;
-use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
+use crate::pb::gatehousepb::MembersResponse;
 use crate::platform::ClientTls;
 use axum::Router;
-use axum::extract::Request as HttpRequest;
-use axum::response::{IntoResponse as _, Response as HttpResponse};
 use futures_util::future::join_all;
-use std::future::ready;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::server::Grpc;
-use tonic::{Request, Response, Status};
-use tonic_prost::ProstCodec;
+use tonic::Response;
 
 /// Interval at which this member logs the peers that it is still waiting for before its first start.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
-
-/// gRPC path of the `Members` RPC. This is the only RPC from peers that a member answers while it has no data and is
-/// waiting for its first start.
-const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 
 /// Polls the peers until enough of them confirm that this member has never run before. Whenever the set of peers that
 /// have not confirmed yet changes, `on_wait` is called with a status message. When the wait is over, `on_wait` is
@@ -38,14 +29,14 @@ const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 ///
 /// # Errors
 /// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before, or was restored from a backup.
-pub async fn confirm_first_start(
+pub(crate) async fn confirm_first_start(
     config: &Config,
-    version_config: RollingUpgradeConfig,
+    extras: &OptionalMemberConfig,
     tls: Option<&ClientTls>,
     mut on_wait: impl FnMut(&str),
 ) -> Result<(), MemberError> {
     let mut silent: Vec<&ConfigMember> = other_initial_members(config).collect();
-    let mut missing = config.members.len() / 2;
+    let mut needs_all = !extras.forms_with_quorum;
     let mut last_logged: Option<Instant> = None;
     let mut last_status = String::new();
     let timeouts = PeerTimeouts::new(config);
@@ -53,22 +44,30 @@ pub async fn confirm_first_start(
         let answers = join_all(
             silent
                 .iter()
-                .map(|other| fetch_members(other, version_config.version, timeouts, tls)),
+                .map(|other| fetch_members(other, extras.age.version, timeouts, tls)),
         )
         .await;
         let mut reasons = Vec::new();
         let answers = silent.into_iter().zip(answers);
         silent = Vec::new();
         for (other, answer) in answers {
+            let answer = answer.map_err(|status| reason_of(&status));
+            let has_data = (answer.as_ref()).is_ok_and(|it| !it.get_ref().members.is_empty());
             match answer.and_then(|known| obstacle(&known, other, config)) {
                 Ok(Some(reason)) => return Err(MemberError::CannotJoin { reason }),
-                Ok(None) => missing = missing.saturating_sub(1),
+                Ok(None) => needs_all &= !has_data,
                 Err(reason) => {
                     reasons.push(format!("{}: {reason}", other.name));
                     silent.push(other);
                 }
             }
         }
+        let dispensable = if needs_all {
+            0
+        } else {
+            (config.members.len() - 1) / 2
+        };
+        let missing = silent.len().saturating_sub(dispensable);
         if missing == 0 {
             if !last_status.is_empty() {
                 on_wait("");
@@ -120,30 +119,12 @@ fn obstacle(
     })
 }
 
-/// Returns the router that serves the peer port before this member's first start. During that time, the member is
-/// waiting for its peers to confirm that it has never run before. The router answers the `Members` RPC with an empty
-/// list, and rejects all other RPCs as unavailable.
-pub fn first_start_peer_router(cluster_id: u64) -> Router {
-    let members = move |request: HttpRequest| async move {
-        let empty = MembersResponse {
+/// Returns the router for the peer port of a member that has no data. It lists no members.
+pub(crate) fn first_start_peer_router(cluster_id: u64) -> Router {
+    members_router(move || {
+        Ok(Response::new(MembersResponse {
             cluster_id,
             members: Vec::new(),
-        };
-        let answer = tower::service_fn(move |_: Request<MembersRequest>| {
-            ready(Ok::<_, Status>(Response::new(empty.clone())))
-        });
-        let codec = ProstCodec::<MembersResponse, MembersRequest>::default();
-        Grpc::new(codec)
-            .unary(answer, request)
-            .await
-            .into_response()
-    };
-    Router::new()
-        .route(MEMBERS_RPC_PATH, axum::routing::post(members))
-        .fallback(|| ready(unavailable_response()))
-}
-
-fn unavailable_response() -> HttpResponse {
-    Status::unavailable("the member is waiting for its peers before its first start")
-        .into_http::<axum::body::Body>()
+        }))
+    })
 }

@@ -1,8 +1,9 @@
-//! Startup of a member that has no data. Before it creates its store, such a member queries its peers. If it joins a
-//! running cluster, it fetches the cluster id and its own id. If it bootstraps a new cluster, it verifies that it has
-//! not run in that cluster before.
+//! The questions that a member asks its peers before it serves for the first time. If it joins a running cluster, it fetches
+//! the cluster id and its own id. If it begins a history, as a new, restored or forced member, it verifies that its peers
+//! hold no other one.
 
 pub(super) mod first_start;
+pub(super) mod recovered_start;
 
 use super::failure::MemberError;
 use super::peer::timeouts::PeerTimeouts;
@@ -13,8 +14,16 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
 use crate::platform::{ClientTls, REPLACE, address_in};
 use crate::state::Version;
+use axum::Router;
+use axum::extract::Request as HttpRequest;
+use axum::response::IntoResponse as _;
+use std::future::ready;
 use tokio::time::Instant;
-use tonic::Response;
+use tonic::server::Grpc;
+use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
+
+const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 
 /// The reason for an address that answers gRPC calls, but lacks the peer protocol.
 const NOT_A_PEER: &str = "this is not the peer address of a Gatehouse member. If it is one of etcd: Gatehouse and etcd \
@@ -46,6 +55,7 @@ pub(crate) async fn fetch_ids(
         for other in &others {
             match fetch_members(other, version, PeerTimeouts::new(config), tls)
                 .await
+                .map_err(|status| reason_of(&status))
                 .and_then(|response| find_own_ids(response.get_ref(), &own))
             {
                 Ok((cluster_id, member_id)) => {
@@ -89,17 +99,42 @@ async fn fetch_members(
     version: Version,
     timeouts: PeerTimeouts,
     tls: Option<&ClientTls>,
-) -> Result<Response<MembersResponse>, String> {
+) -> Result<Response<MembersResponse>, Status> {
     let addresses = member.peer_addresses().map(str::to_owned).collect();
     let mut client = PeerClient::new(timeouts.channel(addresses, tls.cloned()));
-    let mut request = tonic::Request::new(MembersRequest {});
+    let mut request = Request::new(MembersRequest {});
     request.set_timeout(timeouts.first_response);
     handshake::attach_version(version, request.metadata_mut());
-    let answer = client.members(request).await;
-    answer.map_err(|status| match status.code() {
+    client.members(request).await
+}
+
+/// Describes the failure of [`fetch_members`].
+fn reason_of(status: &Status) -> String {
+    match status.code() {
         tonic::Code::Unimplemented => NOT_A_PEER.to_owned(),
         _ => status.message().to_owned(),
-    })
+    }
+}
+
+/// Returns the router for the peer port of a member that is asking its own peers. It gives `answer` to the `Members` RPC, and
+/// rejects all others as unavailable.
+fn members_router(
+    answer: impl Fn() -> Result<Response<MembersResponse>, Status> + Clone + Send + Sync + 'static,
+) -> Router {
+    let members = move |request: HttpRequest| async move {
+        let service = tower::service_fn(move |_: Request<MembersRequest>| ready(answer()));
+        let codec = ProstCodec::<MembersResponse, MembersRequest>::default();
+        let response = Grpc::new(codec).unary(service, request).await;
+        response.into_response()
+    };
+    let unavailable = || {
+        let status =
+            Status::unavailable("the member is waiting for its peers before its first start");
+        ready(status.into_http::<axum::body::Body>())
+    };
+    Router::new()
+        .route(MEMBERS_RPC_PATH, axum::routing::post(members))
+        .fallback(unavailable)
 }
 
 /// Finds the cluster id and this member's id in the member list that a peer has returned, and returns them in that

@@ -5,8 +5,8 @@ use crate::message_hooks::{self, MessageDeliveryDecision, RaftMessageRpcId, Raft
 use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
 use crate::node::histories::attach_history;
+use crate::node::metadata::{MEMBER_ID_KEY, attach_id};
 use crate::node::proposal::{OutgoingProposal, ProposalTracker};
-use crate::node::versions::handshake::{MEMBER_ID_KEY, attach_id};
 use crate::pb::gatehousepb::ForwardRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, is_unsent};

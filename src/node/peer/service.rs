@@ -13,11 +13,11 @@ use crate::node::ReadView;
 use crate::node::conf_change::{LeaderCheck, ProposalAppendOutcome};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
-use crate::node::histories::{PeerHistories, history_of};
+use crate::node::histories::{FORCED_WITHOUT_SENDER, PeerHistories, history_of};
 use crate::node::lease::SharedLeaseDeadlines;
+use crate::node::metadata::{CLUSTER_ID_KEY, MEMBER_ID_KEY, attach_id, id_of};
 use crate::node::shared::SharedNodeState;
 use crate::node::token::ages::EntryAges;
-use crate::node::versions::handshake::{CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
 use crate::pb::gatehousepb::{
@@ -125,11 +125,10 @@ impl Peer for PeerService {
         request: Request<Streaming<RaftFrame>>,
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
-        let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
+        let sender = id_of(MEMBER_ID_KEY, request.metadata());
         let history = history_of(request.metadata());
-        member.histories.check_stream(sender, request.metadata())?;
-        (member.check_version(request.metadata())).map_err(|mut rejection| {
-            member.histories.attach(rejection.metadata_mut());
+        (member.check_stream(sender, request.metadata())).map_err(|mut rejection| {
+            member.introduce(rejection.metadata_mut());
             rejection
         })?;
         let lane = MainOrHeartbeatConnection::of_stream(request.metadata());
@@ -148,13 +147,13 @@ impl Peer for PeerService {
         });
         let mut response = Response::new(ReceiverStream::new(responses));
         handshake::attach_version(self.member.version, response.metadata_mut());
-        handshake::attach_id(
+        attach_id(
             CLUSTER_ID_KEY,
             self.member.cluster_id,
             response.metadata_mut(),
         );
         self.member.entry_ages.attach(response.metadata_mut());
-        self.member.histories.attach(response.metadata_mut());
+        self.member.introduce(response.metadata_mut());
         Ok(response)
     }
 
@@ -163,7 +162,7 @@ impl Peer for PeerService {
         request: Request<ForwardRequest>,
     ) -> Result<Response<ForwardResponse>, Status> {
         self.member.histories.check_request(request.metadata())?;
-        let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
+        let sender = id_of(MEMBER_ID_KEY, request.metadata());
         if let Some(id) = sender.filter(|_| !planted(Bug::RemovedMemberProposes)) {
             self.member.check_sender(id)?;
         }
@@ -254,7 +253,7 @@ impl Peer for PeerService {
             cluster_id: self.member.cluster_id,
             members: members.collect(),
         });
-        self.member.histories.attach(response.metadata_mut());
+        self.member.introduce(response.metadata_mut());
         Ok(response)
     }
 
@@ -282,6 +281,25 @@ impl Peer for PeerService {
 }
 
 impl PeerServiceInner {
+    /// Adds this member's id, history and report to a response.
+    fn introduce(&self, metadata: &mut MetadataMap) {
+        attach_id(MEMBER_ID_KEY, self.member_id, metadata);
+        self.histories.attach(metadata);
+        self.histories.attach_report(metadata);
+    }
+
+    /// Rejects the raft stream that `sender` opens, if that member has another history or is too old.
+    fn check_stream(&self, sender: Option<u64>, metadata: &MetadataMap) -> Result<(), Status> {
+        self.histories.check_stream(sender, metadata)?;
+        // A forced cluster has a new id, and counts its former members as removed.
+        if id_of(CLUSTER_ID_KEY, metadata).is_some_and(|id| id != self.cluster_id)
+            && sender.is_some_and(|id| self.view.get().state.is_removed(id))
+        {
+            return Err(Status::failed_precondition(FORCED_WITHOUT_SENDER));
+        }
+        self.check_version(metadata)
+    }
+
     /// Validates a proposal that a peer has forwarded. Rejects an entry that this member cannot decode.
     fn validate_proposal(
         &self,
@@ -323,11 +341,7 @@ impl PeerServiceInner {
         else {
             return Ok(());
         };
-        // After `--force-new-cluster`, a former member would take this member for one of another cluster.
-        if handshake::id_of(MEMBER_ID_KEY, metadata).is_some_and(|id| state.is_removed(id)) {
-            return Err(Status::failed_precondition(SENDER_REMOVED_MESSAGE));
-        }
-        handshake::attach_id(CLUSTER_ID_KEY, self.cluster_id, rejection.metadata_mut());
+        attach_id(CLUSTER_ID_KEY, self.cluster_id, rejection.metadata_mut());
         Err(rejection)
     }
 
@@ -406,11 +420,7 @@ impl PeerServiceInner {
         while let Some(frame) = frames.message().await? {
             history = frame.history.map_or(history, history_from_pb);
             self.histories.check_frame(frame.sender, history)?;
-            // Skip the cluster id check for a removed sender. A member that `--force-new-cluster` removed still uses
-            // the former cluster id. It must get the error that reports its removal, not a cluster id mismatch.
-            if !self.view.get().state.is_removed(frame.sender) {
-                self.check_cluster(frame.cluster_id)?;
-            }
+            self.check_cluster(frame.cluster_id)?;
             self.check_sender(frame.sender)?;
             self.report_unknown_url(frame.sender, &frame.sender_url);
             if let Some(sender) = self.metrics.peers.get(frame.sender) {

@@ -7,9 +7,10 @@ use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
 use crate::node::event::EventLoopInput;
-use crate::node::histories::{OTHER_HISTORY, PeerHistories, attach_history};
+use crate::node::histories::{PeerHistories, attach_history};
+use crate::node::metadata::{CLUSTER_ID_KEY, MEMBER_ID_KEY, attach_id, id_of};
 use crate::node::token::ages::EntryAges;
-use crate::node::versions::handshake::{self, CLUSTER_ID_KEY, MEMBER_ID_KEY};
+use crate::node::versions::handshake;
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, WatchChannelReceiver, timing_bytes};
@@ -129,7 +130,9 @@ impl PeerStreamSender {
         let mut client = PeerClient::new(self.channel.clone());
         let mut request = Request::new(ReceiverStream::new(outgoing));
         handshake::attach_version(self.version, request.metadata_mut());
-        handshake::attach_id(MEMBER_ID_KEY, self.member_id, request.metadata_mut());
+        attach_id(MEMBER_ID_KEY, self.member_id, request.metadata_mut());
+        attach_id(CLUSTER_ID_KEY, self.cluster_id, request.metadata_mut());
+        self.histories.attach_report(request.metadata_mut());
         self.lane.announce(request.metadata_mut());
         let dial = self.histories.begin_dial(self.peer_id);
         self.sent_history = dial.own;
@@ -137,32 +140,27 @@ impl PeerStreamSender {
         let opened = tokio::time::timeout(self.timeouts.first_response, client.raft(request)).await;
         let response = opened.as_ref().ok();
         let response = response.map(|it| it.as_ref().map(Response::metadata));
-        if self.histories.end_dial(&dial, response) {
-            return Err(OTHER_HISTORY.to_owned());
-        }
+        self.histories.end_dial(&dial, response)?;
         match opened {
             Ok(Ok(response)) => {
                 let version = handshake::version_of(response.metadata());
                 let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
                 handshake::admit(version, cluster).map_err(|rejection| error_chain(&rejection))?;
                 self.peer_version.store(version.number(), Ordering::Relaxed);
-                if handshake::id_of(CLUSTER_ID_KEY, response.metadata()) == Some(self.cluster_id) {
+                if id_of(CLUSTER_ID_KEY, response.metadata()) == Some(self.cluster_id) {
                     self.entry_ages.merge(response.metadata());
                 }
                 Ok((frames, response.into_inner()))
             }
             Ok(Err(status)) => {
                 // A member of another cluster may have taken over the peer's address.
-                let other_cluster = handshake::id_of(CLUSTER_ID_KEY, status.metadata());
+                let other_cluster = id_of(CLUSTER_ID_KEY, status.metadata());
                 if let Some(id) = other_cluster.filter(|id| *id != self.cluster_id) {
                     return Err(cluster_mismatch_message(self.cluster_id, id));
                 }
-                let is_removed = status.message() == SENDER_REMOVED_MESSAGE;
-                let outdated = handshake::cluster_version_in_error(self.version, &status)
-                    .map(EventLoopInput::Outdated);
-                if let Some(event) = outdated.or(is_removed.then_some(EventLoopInput::Removed)) {
+                if let Some(cluster) = handshake::cluster_version_in_error(self.version, &status) {
                     // Fails only when the member has stopped.
-                    let _ = self.events.send(event).await;
+                    let _ = self.events.send(EventLoopInput::Outdated(cluster)).await;
                 }
                 Err(error_chain(&status))
             }

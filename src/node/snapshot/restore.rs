@@ -3,8 +3,8 @@
 use crate::config::Member;
 use crate::node::failure::MemberError;
 use crate::node::open_store::{initial_members, open_as};
-use crate::platform::{Disk, blocking};
-use crate::state::{MemberRecord, Version};
+use crate::platform::{Clock, Disk, blocking};
+use crate::state::{MemberRecord, Version, revision_floor};
 use crate::storage::{BackupFile, DatabaseCommitCounter};
 use std::io::{Read, Seek};
 
@@ -71,7 +71,8 @@ async fn restore_as(
         loaded.created,
         "the caller must ensure that the disk is empty before a restore"
     );
-    let commit = blocking(|| storage.restore(backup, members))?;
+    let floor = revision_floor(Clock::system().unix_nanos());
+    let commit = blocking(|| storage.restore(backup, members, floor))?;
     disk.barrier().await.map_err(MemberError::Disk)?;
     // With the counter still at 1, a member that lacks the store would take the directory for an unfinished new one.
     blocking(|| DatabaseCommitCounter::open(disk.register(), loaded.store_id, commit))?;

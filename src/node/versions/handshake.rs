@@ -12,12 +12,6 @@ const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 /// peer whose version is too old.
 const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
-/// gRPC metadata key for the cluster id of a member that accepts a raft stream, or rejects a peer's version.
-pub(in crate::node) const CLUSTER_ID_KEY: &str = "gatehouse-cluster-id";
-
-/// gRPC metadata key for the id of the member that opens a raft stream or forwards proposals.
-pub(in crate::node) const MEMBER_ID_KEY: &str = "gatehouse-member-id";
-
 /// Adds `version`, the Gatehouse version of this member, to the `metadata` of an outgoing gRPC message.
 pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
     if !emulates_earlier_build(version) {
@@ -53,20 +47,6 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
 pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
     let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
     (!emulates_earlier_build(own)).then_some(cluster)
-}
-
-/// Adds `id` to `metadata` under `key`, in hexadecimal.
-pub(in crate::node) fn attach_id(key: &'static str, id: u64, metadata: &mut MetadataMap) {
-    let value = MetadataValue::try_from(format!("{id:x}"));
-    metadata.insert(
-        key,
-        value.expect("hexadecimal digits are valid in metadata"),
-    );
-}
-
-/// Returns the id under `key`. Releases up to 0.5.0 send none.
-pub(in crate::node) fn id_of(key: &str, metadata: &MetadataMap) -> Option<u64> {
-    u64::from_str_radix(metadata.get(key)?.to_str().ok()?, 16).ok()
 }
 
 fn put(name: &'static str, version: Version, metadata: &mut MetadataMap) {

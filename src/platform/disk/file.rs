@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 /// Text for error messages that tells the operator how to replace a member whose data is lost or damaged. Simply
 /// restarting such a member under its old identity is unsafe, because the member has lost its votes and the log entries
 /// that it acknowledged.
-pub const REPLACE: &str = "remove the member from its cluster, add it again, and start it with an empty data directory and \
+pub const REPLACE: &str = "move the data directory aside, remove the member from its cluster, add it again, and start it with \
                            --initial-cluster-state existing";
 
 /// Number of bytes that are checked at the start of a database file. If all of them are zero, the file counts as blank.

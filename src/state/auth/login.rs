@@ -20,6 +20,10 @@ impl AuthStore {
         })
     }
 
+    pub(in crate::state) fn created_revision(&self, user: &UserName) -> Option<u64> {
+        self.users.get(user).map(|record| record.created_revision)
+    }
+
     /// Applies a login whose password has already been verified, and issues a token.
     ///
     /// The user's credentials may have been invalidated since the password was verified. This happens if the password

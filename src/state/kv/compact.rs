@@ -27,7 +27,7 @@ pub(in crate::state) fn compact(
     if revision > index.revision {
         return Err(ApplyError::FutureRevision);
     }
-    // A skipped revision must never become the oldest readable one.
+    // A skipped revision must never become the oldest readable one. Only releases before 0.10.0 propose one.
     let revision = index.skips.end_of(revision).unwrap_or(revision);
     if cluster >= Version::V0_4 && !planted(Bug::CompactionInOneStep) {
         index.compact_revision = revision;

@@ -32,6 +32,7 @@ pub use path::{Path, V2KeyOrSubtree};
 pub use record::*;
 pub(in crate::state) use tree::NODE_BYTES;
 
+use super::skip_counter;
 use auth::V2AuthStore;
 use history::V2EventHistory;
 use tree::V2KeyTree;
@@ -131,6 +132,16 @@ impl V2State {
             rows.push(V2Row::Meta(self.meta));
         }
         Ok(result)
+    }
+
+    /// Continues at the index `floor` or above, and clears the event history, so that every watcher reads its keys again.
+    /// Returns the writes for the store.
+    pub(in crate::state) fn skip_indexes(&mut self, floor: i64) -> Vec<V2Row> {
+        self.meta.index = skip_counter(self.meta.index, floor);
+        self.meta.told_from = self.meta.index + 1;
+        let events = std::mem::take(&mut self.history).events().into_keys();
+        let removals = events.map(|index| V2Row::Event(index, None));
+        removals.chain([V2Row::Meta(self.meta)]).collect()
     }
 
     fn write_as(

@@ -36,11 +36,17 @@ impl Version {
     /// skip revisions, leases and v2 keys count towards the quota, and the digest takes a checksum of many roles.
     pub const V0_6: Version = Version::new(0, 6);
 
+    /// Gatehouse 0.10. From this version on, a restored cluster also skips v2 indexes.
+    pub const V0_10: Version = Version::new(0, 10);
+
     /// The newest version that this build supports. A release raises it only if members must agree on a change.
-    pub const CURRENT: Version = Version::V0_6;
+    pub const CURRENT: Version = Version::V0_10;
 
     /// Marks a restored store that has not applied a command yet. No cluster can ever have this version.
     pub(super) const RESTORED: Version = Version::new(0, 7);
+
+    /// Like [`Version::RESTORED`], for a store that continues at [`Version::V0_10`].
+    pub(super) const RESTORED_AT_0_10: Version = Version::new(0, 8);
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }
@@ -119,7 +125,7 @@ mod tests {
 
     #[test]
     fn current_version_is_not_the_marker_of_a_restore() {
-        assert_ne!(Version::CURRENT, Version::RESTORED);
+        assert!(Version::CURRENT > Version::RESTORED.max(Version::RESTORED_AT_0_10));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::backup::{BackupError, BackupFile};
 use super::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::platform::read_ahead;
-use crate::state::{MemberRecord, StateMeta};
+use crate::state::{MemberRecord, StateMeta, skip_counter};
 use crate::storage::record::{conf_state, decode_meta, encode_member, encode_meta};
 use crate::storage::row_checksum::{append_checksum, verify_checksum};
 use crate::storage::tables::{MEMBERS, META, STATE_KEY};
@@ -24,7 +24,7 @@ pub enum RestoreError {
 
 impl Storage {
     /// Replaces the state of this store with the contents of `backup`. The store then holds the initial state of a new
-    /// cluster that consists of `members`. Returns the number of the last transaction.
+    /// cluster that consists of `members`, at the term `floor` or above. Returns the number of the last transaction.
     ///
     /// The caller must await `Disk::barrier` before it starts a member from the store. On the simulated disk, the
     /// restored state becomes durable only during that call.
@@ -32,6 +32,7 @@ impl Storage {
         &self,
         mut backup: BackupFile<impl Read + Seek + Send>,
         members: &[(u64, MemberRecord)],
+        floor: i64,
     ) -> Result<u64, RestoreError> {
         self.write_deferred(|tables| {
             tables.begin_staging()?;
@@ -59,7 +60,7 @@ impl Storage {
         let meta = restored.ok_or(BackupError::Damaged(
             "the row with the state machine's metadata is missing",
         ))?;
-        Ok(self.install_restored(meta, members)?)
+        Ok(self.install_restored(meta, members, floor)?)
     }
 
     /// Runs `change` in its own transaction, and commits that transaction without a disk sync.
@@ -84,12 +85,13 @@ impl Storage {
         &self,
         meta: StateMeta,
         members: &[(u64, MemberRecord)],
+        floor: i64,
     ) -> Result<u64, StorageError> {
         let mut snapshot = SnapshotMetadata::default();
         (snapshot.index, snapshot.term) = (meta.applied_index, meta.applied_term);
         snapshot.set_conf_state(conf_state(&members.iter().cloned().collect()));
         let hard_state = HardState {
-            term: meta.applied_term,
+            term: skip_counter(meta.applied_term, floor),
             commit: meta.applied_index,
             ..HardState::default()
         };

@@ -76,7 +76,7 @@ fn history() -> Vec<Op> {
 }
 
 #[test]
-fn v3_data_survives_backup_and_restore() {
+fn data_survives_backup_and_restore() {
     let (storage, image) = new_store();
     let before = apply(&storage, image, history()).image();
     let mut backup = BackupStream::new(storage.snapshot().unwrap()).unwrap();
@@ -90,7 +90,7 @@ fn v3_data_survives_backup_and_restore() {
 
     let (restored, _) = new_store();
     let file = BackupFile::open(Cursor::new(file)).unwrap();
-    restored.restore(file, IDENTITY.members).unwrap();
+    restored.restore(file, IDENTITY.members, 0).unwrap();
     let after = restored.image().unwrap();
     let StateMeta {
         auth_revision,
@@ -130,8 +130,14 @@ fn v3_data_survives_backup_and_restore() {
         leases: before.leases.into_iter().map(lease).collect(),
         members: IDENTITY.members.iter().cloned().collect(),
         history: before.history,
-        // Like etcd's snapshots, a backup has no v2 data.
-        v2: v2::PersistedV2StateRecords::default(),
+        v2: v2::PersistedV2StateRecords {
+            meta: v2::V2StateMeta {
+                told_from: before.v2.meta.index + 1,
+                ..before.v2.meta
+            },
+            events: BTreeMap::new(),
+            ..before.v2
+        },
     };
     assert_eq!(after, expected);
     let values = |storage: &Storage| {
@@ -216,7 +222,7 @@ fn restore_skips_key_versions_that_etcd_has_compacted() {
         let file = Cursor::new(database(versions, compaction, 1));
         let (storage, _) = new_store();
         let file = BackupFile::open(file).unwrap();
-        storage.restore(file, IDENTITY.members).unwrap();
+        storage.restore(file, IDENTITY.members, 0).unwrap();
         let image = storage.image().unwrap();
         let found: Vec<i64> = image.history.keys().map(|at| at.main).collect();
         assert_eq!(found, kept, "{versions:?}");

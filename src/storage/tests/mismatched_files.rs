@@ -48,9 +48,9 @@ fn journal_older_or_newer_than_the_store_is_rejected() {
         let text = open_error(&mixed);
         let files = format!("the journal, member.journal, {relation} the store, member.redb:");
         assert!(text.starts_with(&files), "{text}");
-        assert!(
-            text.contains("Restore both files from the same point in time, or remove the member")
-        );
+        assert!(text.contains(
+            "Restore both files from the same point in time, or move the data directory aside"
+        ));
     }
     for (files, last_index) in [(first, 2), (second, 4), (third, 6)] {
         assert_eq!(files.open().1.last_index, last_index);

@@ -101,7 +101,8 @@ fn by_default_member_with_users_needs_a_quorum_only_for_keys_and_backups() {
     };
     let bounded = [false, false, false, true, true, false, true, true];
     assert_eq!(answers(&[], true), bounded);
-    assert_eq!(answers(&[], false), [true; 8]);
+    let without_backup = [true, true, false, true, true, true, true, true];
+    assert_eq!(answers(&[], false), without_backup);
     assert_eq!(answers(&["--max-staleness=off"], true), [true; 8]);
 }
 
@@ -357,6 +358,7 @@ impl<'a> Caller<'a> {
             );
             assert!(
                 code == Some(Code::Unavailable)
+                    || rpc == "Snapshot" && code == Some(Code::Aborted)
                     || fault == Fault::Pause && (is_denied || !self.has_lost(rpc)),
                 "{rpc}: {code:?}"
             );

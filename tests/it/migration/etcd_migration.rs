@@ -256,6 +256,14 @@ fn data_survives_migration_from_etcd_and_back() {
     assert_eq!(root.run(&save).code, 0);
     let etcd = restore_etcd(&backup);
     before.assert_same_as(&dump(&etcd.address()));
+    // No write has followed the restore, so no key has the revision that Gatehouse's clients have seen.
+    let revision = |address: &str| {
+        block_on(async {
+            let status = as_root(address).await.status(pb::StatusRequest {}).await;
+            status.unwrap().header.unwrap().revision
+        })
+    };
+    assert_eq!(revision(&etcd.address()), revision(&new.addresses()));
     let alice = EtcdctlRunner::user(&etcd.address(), "alice:alicepw");
     alice
         .run("put foo 1")

@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::time::{Duration, Instant};
 
-const WAITING_MESSAGE: &str = "this member has no data, and waits for 1 of";
+const WAITING_MESSAGE: &str = "this member has no data, and waits for 2 of";
 
 fn wait_for_waiting_message(member: &GatehouseMember, times: usize) {
     eventually("the member to log that it is waiting for its peers", || {
@@ -51,17 +51,32 @@ fn new_member_reports_a_waiting_status_while_peers_are_unreachable() {
     wait_for_waiting_message(&cluster.members[0], 2);
     assert!(cluster.members[0].terminate().success());
     assert!(!cluster.members[0].data_dir.join("member.redb").exists());
-    // Two members are a quorum, so they start serving as soon as they have queried each other.
-    for (member, starts) in [(0, 1), (1, 1), (2, 1)] {
-        cluster.members[member].start();
-        if member > 0 {
-            cluster.members[member].wait_until_ready(starts);
-        }
-    }
+    cluster.members[0].start();
+    cluster.members[1].start();
+    eventually("the member to wait only for the third", || {
+        let health = TcpStream::connect(&address).ok().map(|_| get("/health"))?;
+        health.body.contains("1 of the peers m2 ").then_some(())
+    });
+    cluster.members[2].start();
     cluster.members[0].wait_until_ready(1);
     EtcdctlRunner::anonymous(&cluster.client_urls())
         .run("put key value")
         .assert_stdout("OK\n");
+}
+
+#[test]
+fn quorum_of_new_members_forms_a_cluster_if_a_flag_allows_it() {
+    let mut cluster = GatehouseCluster::prepare(3, &["--form-with-quorum"]);
+    cluster.members[0].start();
+    cluster.members[1].start();
+    cluster.members[0].wait_until_ready(1);
+    cluster.members[1].wait_until_ready(1);
+    // The cluster exists, so the third member need not hear from all.
+    cluster.members[1].kill();
+    let late = &mut cluster.members[2];
+    late.flags.retain(|flag| flag != "--form-with-quorum");
+    late.start();
+    late.wait_until_ready(1);
 }
 
 /// A member loses its data directory and restarts while all its peers are down. On its own, the member cannot tell this

@@ -22,6 +22,7 @@ const FLAGS: [&str; 4] = [
 ];
 
 const UNAVAILABLE: i32 = 14;
+const ABORTED: i32 = 10;
 
 fn local_read() -> pb::RangeRequest {
     pb::RangeRequest {
@@ -122,7 +123,7 @@ fn assert_blocks_calls(address: &str) {
             ];
             assert_eq!(
                 errors.map(|error| error.map(|(code, _)| code)),
-                [Some(UNAVAILABLE); 5]
+                [UNAVAILABLE, ABORTED, UNAVAILABLE, UNAVAILABLE, UNAVAILABLE].map(Some)
             );
         });
     });

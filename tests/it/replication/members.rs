@@ -337,12 +337,12 @@ fn joining_with_initial_cluster_state_new_logs_one_cluster_id_mismatch() {
     let log = joiner.log();
     assert_eq!(log.matches(reason).count(), 1, "{log}");
     assert!(log.contains("--initial-cluster-state existing"), "{log}");
-    assert!(!log.contains("empty data directory"), "{log}");
+    assert!(!log.contains("data directory aside"), "{log}");
 }
 
 #[test]
 fn large_write_replicates_to_members_with_a_lower_request_size_limit() {
-    let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4", "--form-with-quorum"]);
     let large = "x".repeat(7 << 20);
     let higher_limit = format!("--max-request-bytes={}", 8 << 20);
     cluster.members[0].flags.push(higher_limit);

@@ -41,7 +41,7 @@ fn new_feature_becomes_available_after_last_member_is_upgraded() {
     }
     for member in &cluster.members {
         eventually("the new version at every member", || {
-            (versions(&member.address()) == ["0.6.0", "0.6.0"]).then_some(())
+            (versions(&member.address()) == ["0.10.0", "0.10.0"]).then_some(())
         });
         let status = put(&member.address()).status;
         assert!([200, 201].contains(&status), "{status}");
@@ -103,7 +103,7 @@ fn member_older_than_cluster_version_can_neither_join_nor_restart() {
     first.set_initial_cluster("new", &list);
     first.start();
     first.wait_until_ready(1);
-    assert_eq!(versions(&first.address()), ["0.6.0", "0.6.0"]);
+    assert_eq!(versions(&first.address()), ["0.10.0", "0.10.0"]);
 
     let (name, url) = (second.name().to_owned(), second.peer_url());
     let added = EtcdctlRunner::anonymous(&first.address())
@@ -115,7 +115,7 @@ fn member_older_than_cluster_version_can_neither_join_nor_restart() {
     second.start();
     assert!(!second.wait_for_exit().success());
     let log = second.log();
-    let reason = "the member has version 0.1.0, and the cluster has version 0.6.0";
+    let reason = "the member has version 0.1.0, and the cluster has version 0.10.0";
     assert!(log.contains(reason), "{log}");
 
     first.kill();
@@ -123,7 +123,7 @@ fn member_older_than_cluster_version_can_neither_join_nor_restart() {
     first.start();
     assert!(!first.wait_for_exit().success());
     let log = first.log();
-    let reason = "this member has version 0.1.0, and its cluster has version 0.6.0";
+    let reason = "this member has version 0.1.0, and its cluster has version 0.10.0";
     assert!(log.contains(reason), "{log}");
 }
 

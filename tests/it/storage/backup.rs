@@ -27,6 +27,23 @@ pub(crate) fn restore_command(member: &GatehouseMember, backup: &Path) -> Comman
     command
 }
 
+/// Starts a sole member from a backup that `source` saves.
+pub(crate) fn restore_backup(source: &EtcdctlRunner) -> GatehouseCluster {
+    let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
+    let backup = cluster.directory().join("backup.db");
+    let saved = source.run(&format!("snapshot save {}", backup.display()));
+    assert_eq!(saved.code, 0, "{saved:?}");
+    let member = &mut cluster.members[0];
+    assert!(
+        run_to_exit(restore_command(member, &backup))
+            .status
+            .success()
+    );
+    member.start();
+    member.wait_until_ready(1);
+    cluster
+}
+
 /// Asserts that the process exited with code 1 and that its standard error contains `expected`.
 #[track_caller]
 pub(crate) fn assert_failed(output: &Output, expected: &str) {
@@ -257,8 +274,8 @@ fn cluster_without_quorum_can_be_restored_from_a_single_data_directory() {
 /// With auth enabled, a member needs a quorum to verify that the caller of Snapshot is an administrator. With auth
 /// disabled, there is nothing to verify.
 #[test]
-fn snapshot_rpc_works_without_quorum_only_while_auth_is_disabled() {
-    let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
+fn snapshot_rpc_without_a_bound_on_staleness_needs_a_quorum_only_while_auth_is_enabled() {
+    let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--max-staleness=off"]);
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
     EtcdctlRunner::anonymous(&old.addresses())

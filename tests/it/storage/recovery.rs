@@ -70,11 +70,53 @@ fn force_new_cluster_flag_removes_the_other_members_without_losing_data() {
     let former = &mut cluster.members[1..];
     former.iter_mut().for_each(GatehouseMember::start);
     for member in former {
-        assert!(member.wait_for_exit().success());
-        assert!(member.log().contains("has been removed from the cluster"));
+        assert_eq!(member.wait_for_exit().code(), Some(1));
+        let log = member.log();
+        let (_, error) = log.split_once("the data of this member").expect(&log);
+        assert_eq!(error.matches("(last entry ").count(), 2, "{error}");
     }
     root.run("put foo after").assert_stdout("OK\n");
     assert_eq!(member_rows(&root), alone);
+}
+
+#[test]
+fn serving_majority_prevents_a_forced_cluster_and_outlasts_one_that_ignores_it() {
+    let mut cluster = GatehouseCluster::start(3, &[]);
+    let [forced, first, second] = &mut cluster.members[..] else {
+        unreachable!("the cluster has three members")
+    };
+    assert!(forced.terminate().success());
+    let majority = EtcdctlRunner::anonymous(&first.address());
+    majority.run("put foo missed").assert_stdout("OK\n");
+    let mut command = forced.command();
+    command.arg(FORCE);
+    assert_failed(
+        &run_to_exit(command),
+        "another one has a quorum in the peer at",
+    );
+
+    forced.flags.push("--ignore-running-peers".to_owned());
+    force(forced, 2);
+    eventually("the majority to meet the forced member", || {
+        let has_met = |it: &GatehouseMember| it.log().contains("has forced a new cluster");
+        (has_met(first) && has_met(second)).then_some(())
+    });
+    second.kill();
+    second.start();
+    second.wait_until_ready(2);
+    majority.run("get foo").assert_stdout("foo\nmissed\n");
+}
+
+#[test]
+fn member_without_a_quorum_gives_no_backup_and_names_the_other_way() {
+    let mut cluster = GatehouseCluster::start(2, &[]);
+    let save = format!("snapshot save {}/b.db", cluster.directory().display());
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    etcdctl.run("put foo bar").assert_stdout("OK\n");
+    cluster.members[1].kill();
+    let refused = etcdctl.run(&save);
+    let advice = "`gatehouse snapshot save FILE --data-dir DIR`";
+    assert!(refused.stderr.contains(advice), "{refused:?}");
 }
 
 /// A member ignores `--force-new-cluster` if the flag is left in place for later restarts. The flag takes effect again

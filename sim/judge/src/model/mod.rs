@@ -25,7 +25,7 @@ mod watcher;
 pub(crate) use accounts::{AuthAccounts, sets_too_long_password};
 pub(crate) use authorisation::maintenance_role_for;
 pub(crate) use fingerprint::FingerprintHasher;
-pub(crate) use keyspace::Keyspace;
+pub(crate) use keyspace::{Keyspace, renumbered_revisions};
 pub use malformed_requests::has_duplicate_key;
 pub(crate) use malformed_requests::{may_have_defect, why_unexplained};
 pub(crate) use members::{SecondUrls, adds_data};

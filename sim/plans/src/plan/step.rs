@@ -171,7 +171,7 @@ pub enum ExpectedOutcome {
     Denied,
     /// The call is rejected because its token is invalid.
     InvalidToken,
-    /// The call is rejected with `Unavailable`.
+    /// The member cannot serve the call now.
     Unavailable,
     /// The watch is created, and its member cancels it before the client stops listening.
     Cancelled,
@@ -193,6 +193,11 @@ impl ExpectedOutcome {
         }
     }
 
+    /// Returns whether the gRPC `code` says that the member cannot serve the call now. For a backup, that is `Aborted`.
+    pub fn is_unavailable(code: &str) -> bool {
+        matches!(code, "Unavailable" | "Aborted")
+    }
+
     /// Returns whether the expectation is about the end of a watch.
     pub(crate) fn needs_watch(self) -> bool {
         matches!(self, ExpectedOutcome::Cancelled | ExpectedOutcome::Open)
@@ -203,7 +208,7 @@ impl ExpectedOutcome {
     pub fn is_decided_by(self, outcome: &Outcome) -> bool {
         match outcome {
             Outcome::Unknown { code, .. } => {
-                self == ExpectedOutcome::Unavailable && code == "Unavailable"
+                self == ExpectedOutcome::Unavailable && ExpectedOutcome::is_unavailable(code)
             }
             Outcome::Refused { message, .. } => {
                 self == ExpectedOutcome::Unavailable || !message.starts_with(UNSENT)
@@ -236,7 +241,7 @@ impl ExpectedOutcome {
             ExpectedOutcome::Refused => true,
             ExpectedOutcome::Denied => code == "PermissionDenied",
             ExpectedOutcome::InvalidToken => is_refusal(Refusal::InvalidToken),
-            ExpectedOutcome::Unavailable => code == "Unavailable",
+            ExpectedOutcome::Unavailable => ExpectedOutcome::is_unavailable(code),
         }
     }
 }

@@ -169,6 +169,9 @@ fn gatehouse_program(
         };
         let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
         extras.force_new_cluster = recorder.is_survivor(member);
+        // Former members return at the planned time, even before the survivor has started. The table of recoveries tests its
+        // questions to them.
+        extras.ignores_running_peers = extras.force_new_cluster;
         extras.age.version = Version::from_number(boot_version.load(Ordering::Relaxed));
         if extras.age.version == Version::OLDEST {
             // The oldest version has no v2 API.
@@ -200,7 +203,7 @@ fn gatehouse_program(
 /// Records that a member's server exited without being killed by the simulator. Such an exit makes the run fail, except
 /// in these cases:
 ///
-/// - the member was removed from the cluster;
+/// - the member was removed from the cluster, or left out of a forced one;
 /// - the member could not join the cluster;
 /// - an injected disk fault stopped the member.
 fn record_exit(
@@ -211,7 +214,12 @@ fn record_exit(
     recorder: &HistoryRecorder,
 ) {
     recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
-    if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
+    let has_left = match &result {
+        Err(ServerError::Member(MemberError::Removed)) => true,
+        Err(ServerError::Member(MemberError::OtherHistory { .. })) => recorder.is_former(member),
+        _ => false,
+    };
+    if has_left {
         out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(FaultEvent::Left { member });
         return;

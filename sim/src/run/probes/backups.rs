@@ -82,6 +82,9 @@ pub(super) async fn check(
             false => Ok(()),
         };
     };
+    if !is_running && revision > original.meta.kv_revision {
+        original = renumbered(original, revision);
+    }
     if revision_bump > 0 {
         original = bumped(original, revision_bump);
     }
@@ -176,6 +179,26 @@ fn sole_member() -> RestoredMemberConfig {
     }
 }
 
+/// Returns `records` with the newest writes moved behind a skip, so that they end at `revision`. `docs/design.md`: a skip ends
+/// at a multiple of 10,000.
+fn renumbered(mut records: PersistedStateRecords, revision: i64) -> PersistedStateRecords {
+    let last_kept = records.meta.kv_revision - revision % 10_000;
+    let distance = revision - records.meta.kv_revision;
+    let renumber = |revision: &mut i64| {
+        if *revision > last_kept {
+            *revision += distance;
+        }
+    };
+    for (mut at, mut record) in std::mem::take(&mut records.history) {
+        renumber(&mut at.main);
+        renumber(&mut record.create_revision);
+        records.history.insert(at, record);
+    }
+    renumber(&mut records.meta.compact_revision);
+    records.meta.kv_revision = revision;
+    records
+}
+
 /// Returns the state that `--bump-revision` and `--mark-compacted` must produce from `records`.
 fn bumped(mut records: PersistedStateRecords, amount: u32) -> PersistedStateRecords {
     records.meta.kv_revision += i64::from(amount);
@@ -238,6 +261,17 @@ fn first_difference(
             versions(original) == versions(restored),
         ),
         ("the leases", leases(original) == leases(restored)),
+        ("the v2 keys", original.v2.nodes == restored.v2.nodes),
+        (
+            "the v2 index",
+            original.v2.meta.index == restored.v2.meta.index,
+        ),
+        (
+            "v2 authentication",
+            original.v2.meta.auth_enabled == restored.v2.meta.auth_enabled
+                && original.v2.users == restored.v2.users
+                && original.v2.roles == restored.v2.roles,
+        ),
         ("the users", users(original) == users(restored)),
         ("the roles", roles(original) == roles(restored)),
         (

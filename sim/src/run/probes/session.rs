@@ -72,7 +72,10 @@ impl RootSession {
             {
                 let token = log_in(&self.context, member, user).await;
                 self.token = token.and_then(|it| Some(it.text.to_str().ok()?.to_owned()));
-            } else if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) {
+            } else if matches!(
+                status.code(),
+                Code::Unavailable | Code::DeadlineExceeded | Code::Aborted
+            ) {
                 self.channels.remove(&member);
                 sleep(RETRY_DELAY).await;
             } else {

@@ -22,6 +22,10 @@ impl HistoryRecorder {
     pub(crate) fn is_survivor(&self, machine: u64) -> bool {
         self.record().members.survivor == Some(machine)
     }
+
+    pub(crate) fn is_former(&self, machine: u64) -> bool {
+        self.record().members.is_former(machine)
+    }
 }
 
 impl RecordedRun {

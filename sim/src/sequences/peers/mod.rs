@@ -65,7 +65,7 @@ async fn start_members(cluster: &mut SequenceCluster, log: &CapturedLog) -> Chec
     }
     cluster.members[1].spawn();
     sleep(7 * TICK).await;
-    let warning = "this member has no data, and waits for 1 of the peers n1, n3 to confirm that it has not run before";
+    let warning = "this member has no data, and waits for 2 of the peers n1, n3 to confirm that it has not run before";
     let reasons = log.values(warning, "reasons");
     let complete = reasons
         .iter()

@@ -1,25 +1,28 @@
 //! The sequence of recoveries: a cluster is stopped, and its members come back with the data of each case of the [`table`].
 //!
 //! A client never sees an acknowledged write of its own history vanish. It sees no history that the cluster has left, unless
-//! that history has a quorum. No member's data is replaced by that of another history.
+//! that history has a quorum. No member's data is replaced by that of another history. No history begins beside another one that
+//! serves, and none that serves stops for another.
 
+mod numbers;
 mod table;
 
 use super::checked::{Checked, dump, expect};
-use super::client::{call, read_due, response};
 use super::cluster::{SequenceCluster, SequenceMember};
-use crate::support::backup_file::restored_state;
-use crate::support::session::{Session, watch};
+use crate::support::backup_file::{restore_to_new_disk, restored_state};
+use crate::support::session::Session;
 use futures_util::future::join_all;
-use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::config::V2PermissionCheckMode;
+use gatehouse::node::RestoredMemberConfig;
 use gatehouse::platform::SimDisk;
-use std::collections::BTreeMap;
+use numbers::Numbers;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use table::{Case, Data, Procedure};
+use table::{Case, Data, History, Past};
 use tokio::time::{sleep, timeout};
 
 /// Number of consecutive seeds with which the sequence runs every case of its table once.
-pub const RECOVERY_SEEDS: u64 = 24;
+pub const RECOVERY_SEEDS: u64 = 32;
 
 const HEARTBEAT_MS: u64 = 2_000;
 
@@ -28,18 +31,20 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The disks and backups at the start of the recovery.
 struct Material {
-    /// The directories with the old data, and with it after the removal of n3.
     old: [SimDisk; 3],
     after_removal: [SimDisk; 3],
+    /// The directory of n1 after [`Past::LoneLeader`].
+    lone_leader: SimDisk,
     restored_before: [SimDisk; 3],
+    partly_restored_before: [SimDisk; 3],
     backup: Vec<u8>,
     other_backup: Vec<u8>,
-    /// The highest revision that a client has seen.
-    revision: i64,
+    /// The highest numbers that a client has seen.
+    seen: Numbers,
 }
 
 /// The values that each history has acknowledged, in the order of their keys.
-type Histories = BTreeMap<Data, Vec<String>>;
+type Histories = BTreeMap<History, Vec<String>>;
 
 pub(super) async fn run(cluster: &mut SequenceCluster, seed: u64) -> Checked {
     let material = prepare(cluster).await?;
@@ -55,9 +60,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, seed: u64) -> Checked {
 async fn prepare(cluster: &mut SequenceCluster) -> Checked<Material> {
     cluster.step("write, take two backups, and restore the first one");
     for _ in 0..3 {
-        cluster.add(3, HEARTBEAT_MS);
+        cluster.add(3, HEARTBEAT_MS).extras.http.v2 = Some(V2PermissionCheckMode::Apply);
     }
-    let session = start_all(cluster).await?;
+    let session = start(&mut cluster.members).await?;
     let backup_after = async |value| {
         write(&session, value).await?;
         session
@@ -67,9 +72,15 @@ async fn prepare(cluster: &mut SequenceCluster) -> Checked<Material> {
     };
     let (backup, other_backup) = (backup_after("a").await?, backup_after("b").await?);
     write(&session, "c").await?;
+    let mut seen = Numbers::default();
+    seen.observe(&session).await?;
     let old = stop_all(cluster).await;
+    let lone_leader = log_write_alone(cluster).await?;
 
-    let session = start_all(cluster).await?;
+    for (member, disk) in cluster.members.iter().zip(&old) {
+        member.restore_directory([disk; 4]);
+    }
+    let session = start(&mut cluster.members).await?;
     // A member is removed only while its peers have been connected for a while.
     sleep(2 * cluster.members[0].config.election).await;
     session
@@ -79,29 +90,60 @@ async fn prepare(cluster: &mut SequenceCluster) -> Checked<Material> {
     // The member was lost, and never heard of its removal.
     after_removal[2] = old[2].clone();
 
-    for member in &cluster.members {
-        member.restore_directory([&member.restored_disk(&backup).await?; 4]);
-    }
-    let session = start_all(cluster).await?;
-    write(&session, "d").await?;
-    let revision = revision_of(&session).await?;
-    let restored_before = stop_all(cluster).await;
+    let mut restore_and_start = async |members: usize| {
+        for member in &cluster.members {
+            member.restore_directory([&member.restored_disk(&backup).await?; 4]);
+        }
+        let session = start(&mut cluster.members[..members]).await?;
+        write(&session, "d").await?;
+        seen.observe(&session).await?;
+        Checked::Ok(stop_all(cluster).await)
+    };
+    let restored_before = restore_and_start(3).await?;
+    let partly_restored_before = restore_and_start(2).await?;
     Ok(Material {
         old,
         after_removal,
+        lone_leader,
         restored_before,
+        partly_restored_before,
         backup,
         other_backup,
-        revision,
+        seen,
     })
 }
 
-async fn start_all(cluster: &mut SequenceCluster) -> Checked<Session> {
-    cluster.members.iter_mut().for_each(SequenceMember::spawn);
-    for member in &mut cluster.members {
+/// Returns the directory of n1 with a write that no other member has.
+async fn log_write_alone(cluster: &mut SequenceCluster) -> Checked<SimDisk> {
+    let session = start(&mut cluster.members).await?;
+    let leader = session.member_status().await?.leader;
+    let mut members = cluster.members.iter();
+    let leader = members.find(|it| it.config.member_id == leader);
+    let leader = leader.ok_or("the cluster has no leader")?.connect();
+    leader
+        .move_leader(cluster.members[0].config.member_id)
+        .await?;
+    session.read_all(false).await?;
+    cluster.members[1..]
+        .iter_mut()
+        .for_each(SequenceMember::crash);
+    let written = timeout(READ_TIMEOUT, session.write("k/t", "t")).await;
+    expect(
+        "whether a lone member answers a write",
+        written.is_ok(),
+        false,
+    )?;
+    let [disk, ..] = stop_all(cluster).await;
+    Ok(disk)
+}
+
+/// Returns a connection to the first of the `members`.
+async fn start(members: &mut [SequenceMember]) -> Checked<Session> {
+    members.iter_mut().for_each(SequenceMember::spawn);
+    for member in &mut *members {
         member.wait_until_ready().await?;
     }
-    Ok(cluster.members[0].connect())
+    Ok(members[0].connect())
 }
 
 /// Cuts the power once every member has the last write, and returns copies of the directories.
@@ -111,141 +153,171 @@ async fn stop_all(cluster: &mut SequenceCluster) -> [SimDisk; 3] {
     [0, 1, 2].map(|at| cluster.members[at].copy_directory())
 }
 
+/// Returns the directory with which the member at position `at` starts, and the values of its history.
+async fn directory(
+    member: &SequenceMember,
+    material: &Material,
+    case: Case,
+    at: usize,
+) -> Checked<(SimDisk, &'static str)> {
+    Ok(match (case.data[at], case.past) {
+        (Data::Nothing, _) => (SimDisk::new(0), ""),
+        (Data::Old, Past::Removal) => (material.after_removal[at].clone(), "abc"),
+        (Data::Forced, Past::LoneLeader) => (material.lone_leader.clone(), "abct"),
+        (Data::Old | Data::Forced, _) => (material.old[at].clone(), "abc"),
+        (Data::Restored, _) => (member.restored_disk(&material.backup).await?, "a"),
+        (Data::OtherBackup, _) => (member.restored_disk(&material.other_backup).await?, "ab"),
+        (Data::RestoredBefore, Past::PartialRestore) => {
+            (material.partly_restored_before[at].clone(), "ad")
+        }
+        (Data::RestoredBefore, _) => (material.restored_before[at].clone(), "ad"),
+        (Data::RestoredAlone, _) => {
+            let own = member.config.members[at].clone();
+            let alone = RestoredMemberConfig {
+                // The id is derived from the members.
+                cluster_id: member.config.cluster_id + own.id,
+                member_id: own.id,
+                members: vec![own],
+                secured: false,
+            };
+            (
+                restore_to_new_disk(&alone, &material.backup, 0, 0).await?,
+                "a",
+            )
+        }
+    })
+}
+
 async fn run_case(cluster: &mut SequenceCluster, material: &Material, case: Case) -> Checked {
     cluster.step(dump(case));
     let mut histories = Histories::new();
     for (at, member) in cluster.members.iter_mut().enumerate() {
-        let (disk, values) = match case.data[at] {
-            Data::Nothing => (SimDisk::new(0), ""),
-            Data::Old if case.procedure == Procedure::Removal => {
-                (material.after_removal[at].clone(), "abc")
-            }
-            Data::Old | Data::Forced => (material.old[at].clone(), "abc"),
-            Data::Restored => (member.restored_disk(&material.backup).await?, "a"),
-            Data::OtherBackup => (member.restored_disk(&material.other_backup).await?, "ab"),
-            Data::RestoredBefore => (material.restored_before[at].clone(), "ad"),
-        };
+        let (disk, values) = directory(member, material, case, at).await?;
         member.restore_directory([&disk; 4]);
         member.extras.force_new_cluster = case.data[at] == Data::Forced;
-        histories.insert(case.data[at], values.chars().map(String::from).collect());
+        histories.insert(case.history(at), values.chars().map(String::from).collect());
     }
     let early = Vec::from_iter((0..3).filter(|at| Some(*at) != case.late));
     let mut started = Vec::new();
+    let mut serving = BTreeSet::new();
     for (group, value) in [(early, "x"), (Vec::from_iter(case.late), "y")] {
-        if !group.is_empty() {
-            for at in &group {
-                cluster.members[*at].spawn();
-            }
-            started.extend(group);
-            check_clients(cluster, case, &started, &mut histories, value).await?;
+        if group.is_empty() {
+            continue;
         }
+        for at in &group {
+            cluster.members[*at].spawn();
+        }
+        started.extend(group);
+        let must_serve = |at: &usize| case.must_serve(*at, &started) || serving.contains(at);
+        let required = Vec::from_iter(started.iter().copied().filter(must_serve));
+        let served_before = serving;
+        serving = serving_members(cluster, &started, &required).await?;
+        check_beginnings(case, &served_before, &serving)?;
+        let writers = BTreeMap::from_iter(serving.iter().map(|at| (case.history(*at), *at)));
+        for (history, at) in writers {
+            write(&cluster.members[at].connect(), value).await?;
+            histories.entry(history).or_default().push(value.to_owned());
+        }
+        check_reads(cluster, case, &started, &serving, &histories).await?;
     }
-    if matches!(case.data[0], Data::Restored | Data::Forced) && case.has_quorum(0, &started) {
-        check_revisions(
-            &cluster.members[0].connect(),
-            material.revision,
-            &histories[&case.data[0]],
-        )
-        .await?;
+    if case.begins_history(0) && serving.contains(&0) {
+        let values = &histories[&case.history(0)];
+        numbers::check(&cluster.members[0].connect(), &material.seen, values).await?;
     }
     for (at, disk) in stop_all(cluster).await.into_iter().enumerate() {
-        check_directory(disk, case.data[at], &histories[&case.data[at]])
+        check_directory(disk, case.data[at], &histories[&case.history(at)])
             .await
             .map_err(|error| format!("n{}: {error}", at + 1))?;
     }
     Ok(())
 }
 
-/// Lets each history that can do so acknowledge `value`, and reads from every `started` member.
-async fn check_clients(
-    cluster: &mut SequenceCluster,
+/// Returns the `started` members that answer a linearizable read. The `required` ones must, and must first become healthy
+/// without a client's call.
+async fn serving_members(
+    cluster: &SequenceCluster,
+    started: &[usize],
+    required: &[usize],
+) -> Checked<BTreeSet<usize>> {
+    let election = cluster.members[0].config.election;
+    // Members that wrongly accept each other elect a leader within this time, after they have waited for a silent peer.
+    sleep(election * 9 / 2).await;
+    for at in required {
+        let session = cluster.members[*at].connect();
+        let is_healthy = async || matches!(session.http("GET", "/health").await, Ok((200, _)));
+        if !is_healthy().await {
+            // A vote may have been split.
+            sleep(4 * election).await;
+            expect(
+                &format!("whether n{} is healthy", at + 1),
+                is_healthy().await,
+                true,
+            )?;
+        }
+    }
+    let mut serving = BTreeSet::from_iter(required.iter().copied());
+    for at in started {
+        if read(&cluster.members[*at].connect(), false).await.is_some() {
+            serving.insert(*at);
+        }
+    }
+    Ok(serving)
+}
+
+/// Checks that no history has begun beside another one.
+fn check_beginnings(case: Case, before: &BTreeSet<usize>, serving: &BTreeSet<usize>) -> Checked {
+    for at in serving.iter().filter(|at| case.begins_history(**at)) {
+        let is_same = |other: &usize| case.history(*other) == case.history(*at);
+        if !before.iter().any(is_same)
+            && let Some(other) = serving.iter().find(|other| !is_same(other))
+        {
+            return Err(format!(
+                "n{} has begun a history beside that of n{}",
+                at + 1,
+                other + 1
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Reads from every `started` member.
+async fn check_reads(
+    cluster: &SequenceCluster,
     case: Case,
     started: &[usize],
-    histories: &mut Histories,
-    value: &str,
+    serving: &BTreeSet<usize>,
+    histories: &Histories,
 ) -> Checked {
-    let must_serve = |at: usize| case.has_quorum(at, started) && case.must_serve(at);
-    // Members that wrongly accept each other elect a leader within this time.
-    sleep(cluster.members[0].config.election * 5 / 2).await;
-    for at in started.iter().filter(|at| must_serve(**at)) {
-        let session = cluster.members[*at].connect();
-        if session.read_all(false).await.is_err() {
-            // A vote may have been split.
-            session
-                .read_all(false)
-                .await
-                .map_err(|error| format!("n{} does not serve: {error}", at + 1))?;
-        }
-    }
-    let mut winners = Vec::new();
-    for at in started {
-        let (data, session) = (case.data[*at], cluster.members[*at].connect());
-        if !winners.contains(&data) && read(&session, false).await.is_some() {
-            write(&session, value).await?;
-            histories.entry(data).or_default().push(value.to_owned());
-            winners.push(data);
-        }
-    }
-    let members = &cluster.members;
     let checks = started.iter().map(async |at| {
-        let (name, data, session) = (
-            format!("n{}", at + 1),
-            case.data[*at],
-            members[*at].connect(),
-        );
-        let (current, local) = (read(&session, false).await, read(&session, true).await);
+        let name = format!("n{}", at + 1);
+        let session = cluster.members[*at].connect();
+        let acknowledged = &histories[&case.history(*at)];
+        let current = read(&session, false).await;
+        let local = read(&session, true).await;
         if let Some(values) = &current {
-            expect(&format!("the data of {name}"), values, &histories[&data])?;
+            expect(&format!("the data of {name}"), values, acknowledged)?;
         }
-        if let Some(values) = local
-            .as_ref()
-            .filter(|it| !histories[&data].starts_with(it))
-        {
+        if let Some(values) = local.as_ref().filter(|it| !acknowledged.starts_with(it)) {
             return Err(format!(
                 "{name} serves [{}], which is not from its history",
                 values.join(", ")
             ));
         }
         // The member that has forced a new cluster contacts nobody, so only its former peers learn of it.
-        let is_left = winners
+        let is_left = serving
             .iter()
-            .any(|it| *it != Data::Forced || data == Data::Old);
-        match case.has_quorum(*at, started) {
-            true if must_serve(*at) && current.is_none() => Err(format!("{name} does not serve")),
-            false if current.is_some() || is_left && local.is_some() => {
-                Err(format!("{name} serves a history without a quorum"))
-            }
-            _ => Ok(()),
+            .any(|it| case.data[*it] != Data::Forced || case.data[*at] == Data::Old);
+        let is_served = current.is_some() || is_left && local.is_some();
+        if is_served && !case.has_quorum(*at, started) {
+            return Err(format!("{name} serves a history without a quorum"));
         }
+        if serving.contains(at) && current.is_none() {
+            return Err(format!("{name} does not serve"));
+        }
+        Ok(())
     });
     join_all(checks).await.into_iter().collect()
-}
-
-/// Checks that the recovered cluster at `session` uses no revision again, and tells the watches that have seen a lost one.
-async fn check_revisions(session: &Session, seen: i64, values: &[String]) -> Checked {
-    let revision = revision_of(session).await?;
-    expect(
-        "whether the revision is above all earlier ones",
-        revision > seen + 2,
-        true,
-    )?;
-    for (start, expected) in [
-        (1, (values.len(), false)),
-        (6, (0, true)),
-        (seen + 1, (0, true)),
-    ] {
-        let request = session.request(futures_util::stream::iter([watch("k", start)]));
-        let mut client = pb::watch_client::WatchClient::new(session.channel.clone());
-        let (responses, _) = read_due(&mut response(client.watch(request)).await?).await;
-        let events = responses.iter().map(|it| it.events.len()).sum();
-        let is_compacted = responses.iter().any(|it| it.compact_revision > 0);
-        expect(
-            &format!("the events and the compaction of a watch from {start}"),
-            (events, is_compacted),
-            expected,
-        )?;
-    }
-    Ok(())
 }
 
 /// Checks that a stopped member's store has only `values`, or the first of them.
@@ -266,7 +338,11 @@ async fn check_directory(disk: SimDisk, data: Data, values: &[String]) -> Checke
 }
 
 async fn write(session: &Session, value: &str) -> Checked {
-    session.write(&format!("k/{value}"), value).await
+    session.write(&format!("k/{value}"), value).await?;
+    let (status, _) = session
+        .http("PUT", &format!("/v2/keys/k/{value}?value={value}"))
+        .await?;
+    expect("the status of a v2 write", status, 201)
 }
 
 /// Returns all values, or `None` if the member does not serve them.
@@ -275,15 +351,4 @@ async fn read(session: &Session, serializable: bool) -> Option<Vec<String>> {
         .await
         .ok()?
         .ok()
-}
-
-async fn revision_of(session: &Session) -> Checked<i64> {
-    let range = pb::RangeRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
-    let header = call!(session, kv_client::KvClient, range, range)
-        .await?
-        .header;
-    Ok(header.unwrap_or_default().revision)
 }

@@ -1,19 +1,19 @@
-//! The table of an operator's mistakes in a cluster of three, and what must hold in each case.
+//! The table of an operator's choices in a cluster of three, and what must hold in each case.
 
-/// A procedure of `docs/recovery.md`.
+/// The events before the members are started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Procedure {
-    /// n1 is started again with its data.
-    Restart,
-    /// n3 has been removed as lost, and n1 is started again with its data.
+pub(super) enum Past {
+    /// All members have lost their power.
+    Outage,
+    /// n3 has been removed as lost.
     Removal,
-    /// n1 forces a new cluster.
-    Force,
-    /// n1 is restored from the backup.
-    Restore,
+    /// n1 has logged a write alone. The others have then acknowledged another one.
+    LoneLeader,
+    /// The earlier restore was made for all members, but n3 never started.
+    PartialRestore,
 }
 
-/// The data with which a member starts. Members with the same kind belong to one history.
+/// The data with which a member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Data {
     Nothing,
@@ -22,46 +22,53 @@ pub(super) enum Data {
     OtherBackup,
     /// The same backup was restored before, and that cluster has acknowledged a write.
     RestoredBefore,
+    /// The backup is restored with only this member in `--initial-cluster`.
+    RestoredAlone,
+    /// The old data, with `--force-new-cluster`.
     Forced,
 }
 
+/// Members belong to one history if they have the same data, except that a sole member has its own, with its position.
+pub(super) type History = (Data, Option<usize>);
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Case {
-    pub(super) procedure: Procedure,
+    pub(super) past: Past,
     pub(super) data: [Data; 3],
     /// The position of the member that starts only after the others have had time to serve.
     pub(super) late: Option<usize>,
 }
 
-/// Returns each procedure with everything that n2 and n3 can come back with, in every order.
+/// Returns each procedure of `docs/recovery.md` for n1, with everything that n2 and n3 can come back with, in every order.
 pub(super) fn cases() -> Vec<Case> {
-    use Data::{Forced, Nothing, Old, OtherBackup, Restored, RestoredBefore};
-    let all = [Nothing, Old, Restored, OtherBackup, RestoredBefore];
+    use Data::{Forced, Nothing, Old, OtherBackup, Restored, RestoredAlone, RestoredBefore};
     // Unless n1 is restored too, one fresh restore is like another.
     let others = [Nothing, Old, OtherBackup, RestoredBefore];
+    let restores = [Nothing, Old, Restored, OtherBackup, RestoredBefore];
+    let rows: [(Past, Data, &[Data]); 8] = [
+        (Past::Outage, Old, &others),
+        (Past::Removal, Old, &others),
+        (Past::Outage, Forced, &[&others[..], &[Forced]].concat()),
+        (Past::Outage, Restored, &restores),
+        (
+            Past::Outage,
+            RestoredAlone,
+            &[Old, Restored, RestoredAlone, Forced],
+        ),
+        (Past::LoneLeader, Forced, &[Nothing]),
+        (Past::PartialRestore, Restored, &[Restored, RestoredBefore]),
+        (Past::PartialRestore, Nothing, &[RestoredBefore]),
+    ];
     let mut cases = Vec::new();
-    for (procedure, first, kinds) in [
-        (Procedure::Restart, Old, &others[..]),
-        (Procedure::Removal, Old, &others),
-        (Procedure::Force, Forced, &others),
-        (Procedure::Restore, Restored, &all),
-    ] {
-        for (second, third) in kinds
-            .iter()
-            .flat_map(|a| kinds.iter().map(move |b| (*a, *b)))
-        {
-            // n2 and n3 differ only after a removal.
-            if second <= third || procedure == Procedure::Removal {
-                let is_new = |late: &Option<usize>| {
-                    *late != Some(1) || second != third || procedure == Procedure::Removal
-                };
-                let orders = [None, Some(0), Some(1), Some(2)].into_iter().filter(is_new);
-                let data = [first, second, third];
-                cases.extend(orders.map(|late| Case {
-                    procedure,
-                    data,
+    for (past, first, kinds) in rows {
+        for second in kinds {
+            for third in kinds {
+                let orders = [None, Some(0), Some(1), Some(2)].map(|late| Case {
+                    past,
+                    data: [first, *second, *third],
                     late,
-                }));
+                });
+                cases.extend(orders.into_iter().filter(|case| case.is_distinct()));
             }
         }
     }
@@ -69,22 +76,50 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 impl Case {
-    /// Whether the member at position `at` has a quorum among the `started` ones.
-    pub(super) fn has_quorum(self, at: usize, started: &[usize]) -> bool {
-        let is_voter =
-            |at: usize| (self.procedure, self.data[at], at) != (Procedure::Removal, Data::Old, 2);
-        let peers = started
-            .iter()
-            .filter(|it| self.data[**it] == self.data[at] && is_voter(**it));
-        self.data[at] == Data::Forced || is_voter(at) && peers.count() >= 2
+    /// Whether the case is no mirror image of another, and the members' data tells their histories.
+    fn is_distinct(self) -> bool {
+        let [first, second, third] = self.data;
+        match self.past {
+            Past::Removal => true,
+            // A restored member that has never started belongs to any restore of its backup.
+            Past::PartialRestore => first == Data::Nothing || third == Data::Restored,
+            Past::Outage | Past::LoneLeader => {
+                second < third || second == third && self.late != Some(1)
+            }
+        }
     }
 
-    /// Whether the member must serve if it has a quorum. Members without data stop if a peer knows them, and former members
-    /// when they reach the one that has forced a new cluster.
-    pub(super) fn must_serve(self, at: usize) -> bool {
-        !matches!(
-            (self.procedure, self.data[at]),
-            (_, Data::Nothing) | (Procedure::Force, Data::Old)
-        )
+    pub(super) fn history(self, at: usize) -> History {
+        let is_sole = matches!(self.data[at], Data::RestoredAlone | Data::Forced);
+        (self.data[at], is_sole.then_some(at))
+    }
+
+    /// Whether the member at position `at` begins a history when it first serves.
+    pub(super) fn begins_history(self, at: usize) -> bool {
+        !matches!(self.data[at], Data::Old | Data::RestoredBefore)
+    }
+
+    /// Whether the member at position `at` has data, and a quorum among the `started` ones.
+    pub(super) fn has_quorum(self, at: usize, started: &[usize]) -> bool {
+        let is_voter = |at: usize| (self.past, self.data[at], at) != (Past::Removal, Data::Old, 2);
+        let peers = started
+            .iter()
+            .filter(|it| self.history(**it) == self.history(at) && is_voter(**it));
+        match self.history(at) {
+            (Data::Nothing, _) => false,
+            (_, Some(_)) => true,
+            (_, None) => is_voter(at) && peers.count() >= 2,
+        }
+    }
+
+    /// Whether the member must serve. Among several histories with a quorum, only one that began earlier must, and only if
+    /// its members have started together.
+    pub(super) fn must_serve(self, at: usize, started: &[usize]) -> bool {
+        let is_rival = |other: &usize| {
+            self.history(*other) != self.history(at) && self.has_quorum(*other, started)
+        };
+        let has_precedence =
+            !self.begins_history(at) && started.iter().all(|it| Some(*it) != self.late);
+        self.has_quorum(at, started) && (has_precedence || !started.iter().any(is_rival))
     }
 }

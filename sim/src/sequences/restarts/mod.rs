@@ -164,12 +164,11 @@ impl RestartSequence<'_> {
         )?;
         let (_, health) = session.http("GET", "/health").await?;
         let peers = ["n2, n3", "n1, n3", "n1, n2"][first];
-        if !health.contains(&format!("waits for 1 of the peers {peers}")) {
+        if !health.contains(&format!("waits for 2 of the peers {peers}")) {
             return Err(format!("/health does not name the missing peers: {health}"));
         }
-        self.start([first + 1]).await?;
+        self.start([first + 1, first + 2]).await?;
         self.member(first).wait_until_ready().await?;
-        self.start([first + 2]).await?;
         let (session, grant) = (
             self.member(first).connect(),
             pb::LeaseGrantRequest {

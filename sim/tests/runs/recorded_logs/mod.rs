@@ -25,11 +25,7 @@ fn recorded_entries_are_decided_as_by_the_release_that_recorded_them() {
     let files = fs::read_dir(FOLDER).unwrap().map(|it| it.unwrap().path());
     let files = BTreeSet::from_iter(files.filter(|it| it.extension().unwrap() == "log"));
     assert!(files.contains(&file_of(Version::V0_5)), "0.5.log is gone");
-    let has_v0_6 = files.contains(&file_of(Version::V0_6));
-    assert!(
-        has_v0_6 || Version::CURRENT == Version::V0_6,
-        "0.6.log is gone"
-    );
+    assert!(files.contains(&file_of(Version::V0_6)), "0.6.log is gone");
     for file in files {
         replay(&file).unwrap_or_else(|difference| panic!("{difference}"));
     }

@@ -12,6 +12,7 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::limits;
 use super::stream_access::StreamAccess;
+use crate::config::STALENESS_OFF;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::blocking;
@@ -23,8 +24,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum time for which a backup request waits for a quorum while auth is disabled, in election timeouts. After this
-/// time, the member makes the backup from its local state.
+/// Maximum time for which a backup request waits for a leader, in election timeouts.
 const BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS: u32 = 3;
 
 impl Api {
@@ -154,14 +154,14 @@ impl Api {
 
     /// Makes one attempt to start a backup. Returns `None` if the attempt must be repeated.
     ///
-    /// A repeat is needed if auth was enabled, or the first user was added, between the permission check and the backup.
-    /// The check may then have used a state that is too stale.
+    /// A repeat is needed if auth was enabled between the permission check and the backup. The check may then have used a
+    /// state that is too stale.
     async fn try_snapshot(
         &self,
         call: &CallContext,
     ) -> Result<Option<SnapshotRpcResponseStream>, ApiError> {
         let is_current = self.catch_up_for_backup(call).await?;
-        let ResolvedCaller { caller, view } = self.resolve_for_keys(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
         if view.state.auth_enabled() && !is_current {
             return Ok(None);
         }
@@ -179,9 +179,7 @@ impl Api {
         let permit = move |state: &State| check_running_backup(state, &own);
         let mut access = StreamAccess::follow(self, call, permit);
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
-        if state.auth_enabled() && !view.state.auth_enabled()
-            || state.has_users() && !view.state.has_users()
-        {
+        if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
         }
         // Check again, because the backup may be newer than the view of the first check and holds data that the
@@ -216,24 +214,27 @@ impl Api {
         )))
     }
 
-    /// Waits at a barrier before the permission for a backup is checked. While auth is disabled, the lack of a quorum is no
-    /// error here, so that a cluster without users can provide a backup after it has lost its quorum. Returns whether the
-    /// barrier was passed.
-    async fn catch_up_for_backup(&self, call: &CallContext) -> Result<bool, NodeError> {
-        let has_auth = || self.node.view().state.auth_enabled();
-        if !has_auth() {
-            if self.node.status().leader == 0 {
-                return Ok(false);
-            }
-            let timeout = self.node.config().election * BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS;
+    /// Waits at a barrier, so that the backup has every acknowledged write. Returns whether the barrier was passed. The lack
+    /// of a quorum is an error, unless auth is disabled and `--max-staleness` is `off`.
+    async fn catch_up_for_backup(&self, call: &CallContext) -> Result<bool, ApiError> {
+        let may_be_stale =
+            || self.max_staleness == Some(STALENESS_OFF) && !self.node.view().state.auth_enabled();
+        if may_be_stale() && !self.has_leader() {
+            return Ok(false);
+        }
+        let timeout = self.node.config().election * BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS;
+        loop {
             let deadline = call.deadline().min(Instant::now() + timeout);
             match self.node.barrier(deadline).await {
-                Err(NodeError::NoLeader | NodeError::Timeout) if has_auth() => {}
-                Err(NodeError::NoLeader | NodeError::Timeout) => return Ok(false),
-                passed => return passed.map(|_| true),
+                Ok(_) => return Ok(true),
+                Err(NodeError::NoLeader | NodeError::Timeout) if may_be_stale() => {
+                    return Ok(false);
+                }
+                Err(NodeError::NoLeader) => return Err(ApiError::BackupWithoutQuorum),
+                Err(NodeError::Timeout | NodeError::WaitTimeout) if deadline < call.deadline() => {}
+                Err(error) => return Err(error.into()),
             }
         }
-        self.node.barrier(call.deadline()).await.map(|_| true)
     }
 
     /// Handles the Hash RPC. Returns a single hash that covers both the key-value data and the auth state. Clients use

@@ -155,6 +155,6 @@ fn older_former_member_stops_after_a_newer_one_has_forced_a_new_cluster() {
         assert_eq!(cluster.node(1).await.view().state.version(), NEW);
         cluster.restart(2);
         let failure = cluster.wait_for_failure(2).await;
-        assert!(failure.contains("has been removed"), "{failure}");
+        assert!(failure.contains("belongs to another history"), "{failure}");
     });
 }

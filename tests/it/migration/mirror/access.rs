@@ -1,63 +1,73 @@
-//! Tests of the mirror's comparison of users and roles.
+//! Tests of the mirror's check of the source's auth revision.
 
 use super::ROOT;
 use super::process::MirrorProcess;
+use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::set_up_auth;
 use crate::harness::{GatehouseCluster, eventually};
+use crate::storage::backup::restore_backup;
+
+/// Waits until `mirror` withholds the signal with `advice`, and returns the last word of that advice.
+fn wait_for_advice(mirror: &MirrorProcess, advice: &str) -> String {
+    eventually(advice, || {
+        let log = mirror.log();
+        let line = log.lines().rfind(|line| line.contains(advice))?;
+        let is_withheld = log.ends_with("may allow more than the source\n");
+        is_withheld.then(|| line.rsplit(' ').next().unwrap().to_owned())
+    })
+}
 
 #[test]
-fn mirror_withholds_zero_lag_until_a_revocation_is_repeated_in_the_destination() {
+fn mirror_withholds_zero_lag_unless_the_destination_has_the_auth_revision_of_the_source() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
-    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
+    let [from, unrelated] = clusters.each_ref().map(GatehouseCluster::addresses);
     let (source, _) = set_up_auth(&from);
-    let mirror = MirrorProcess::start(&from, &to, &[ROOT]);
-    let wait_for = |mirror: &MirrorProcess, difference: &str| {
-        eventually(difference, || {
-            let log = mirror.log();
-            (log.contains(difference) && log.ends_with("allows more than the source\n"))
-                .then_some(())
-        });
+    let mirror = MirrorProcess::start(&from, &unrelated, &[ROOT]);
+    wait_for_advice(&mirror, "only the source has authentication");
+    // The revisions are now equal, but the passwords need not be.
+    set_up_auth(&unrelated);
+    wait_for_advice(&mirror, "was not restored from a backup");
+    assert!(!mirror.stop().contains("0 revisions behind"));
+    MirrorProcess::start(&from, &unrelated, &[ROOT, "--skip-auth-check"]).wait_for_zero_lag();
+
+    let restored = restore_backup(&source);
+    let to = restored.addresses();
+    let mirror = MirrorProcess::start(&from, &to, &[ROOT, "--overwrite"]);
+    mirror.wait_for_zero_lag();
+    let change_password = || {
+        let changed = source.run_with_input("user passwd alice --interactive=false", "new\n");
+        assert_eq!(changed.code, 0);
     };
-    wait_for(&mirror, "authentication switched off");
+    change_password();
+    wait_for_advice(&mirror, "--confirm-auth-revision");
+    mirror.kill();
+    let mirror = MirrorProcess::start(&from, &to, &[ROOT]);
+    let confirmation = wait_for_advice(&mirror, "--confirm-auth-revision");
     assert!(!mirror.stop().contains("0 revisions behind"));
 
-    let (destination, _) = set_up_auth(&to);
+    MirrorProcess::start(&from, &to, &[ROOT, &confirmation]).wait_for_zero_lag();
     let mirror = MirrorProcess::start(&from, &to, &[ROOT]);
     mirror.wait_for_zero_lag();
-    for (command, difference) in [
-        ("user passwd alice --interactive=false", "1 fewer changes"),
-        (
-            "role revoke-permission reader foo fop",
-            "the permission of the role \"reader\" to read \"foo\"",
-        ),
-        (
-            "user revoke-role alice reader",
-            "the role \"reader\" of the user \"alice\"",
-        ),
-        ("user delete alice", "has the user \"alice\""),
-    ] {
-        assert_eq!(source.run_with_input(command, "new\n").code, 0, "{command}");
-        wait_for(&mirror, difference);
-        assert_eq!(destination.run_with_input(command, "new\n").code, 0);
-        mirror.wait_for_zero_lag();
-    }
-    mirror.kill();
+    change_password();
+    assert_ne!(
+        wait_for_advice(&mirror, "--confirm-auth-revision"),
+        confirmation
+    );
+}
 
-    for root in [&source, &destination] {
-        for command in [
-            "role add all",
-            "role grant-permission all readwrite a z",
-            "user add copier:pw",
-            "user grant-role copier all",
-        ] {
-            assert_eq!(root.run(command).code, 0, "{command}");
-        }
+#[test]
+fn mirror_needs_a_confirmation_if_etcd_hides_its_auth_revision() {
+    if EtcdVersion::installed().is_none_or(|version| version.0 >= [3, 5, 0]) {
+        return;
     }
-    assert_eq!(destination.run("user add extra:pw").code, 0);
-    MirrorProcess::start(&from, &to, &[ROOT, "--skip-auth-check"]).wait_for_zero_lag();
-    let mirror = MirrorProcess::start(&from, &to, &["--user=copier:pw", "--prefix=k"]);
-    eventually("the denial", || {
-        mirror.log().contains("needs the role root").then_some(())
-    });
+    let etcd = EtcdCluster::start();
+    let from = etcd.address();
+    let (source, _) = set_up_auth(&from);
+    let restored = restore_backup(&source);
+    let to = restored.addresses();
+    let mirror = MirrorProcess::start(&from, &to, &[ROOT, "--overwrite"]);
+    let confirmation = wait_for_advice(&mirror, "does not tell");
     assert!(!mirror.stop().contains("0 revisions behind"));
+    assert_eq!(confirmation, "--confirm-auth-revision=unknown");
+    MirrorProcess::start(&from, &to, &[ROOT, &confirmation]).wait_for_zero_lag();
 }

@@ -13,6 +13,14 @@ use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
+/// `docs/design.md`: a skip ends at a multiple of this number.
+const SKIP_UNIT: i64 = 10_000;
+
+/// Returns the number of revisions that a forced cluster has renumbered, if it begins at `revision`. They follow its skip.
+pub(crate) fn renumbered_revisions(revision: i64) -> i64 {
+    revision % SKIP_UNIT
+}
+
 /// One version of a key, written at one revision. If the version holds no key-value pair, it is a tombstone: the key
 /// was deleted at that revision.
 #[derive(Clone, Debug)]
@@ -64,13 +72,43 @@ impl Keyspace {
     /// Compacts the keyspace, so that `revision` becomes the oldest revision that clients can read. The model still
     /// keeps the older versions of the keys, because the checker needs them to verify earlier watch events.
     pub(super) fn compact(&mut self, revision: i64) {
-        self.compacted = self.end_of_skip(revision).unwrap_or(revision);
+        self.compacted = self.without_skip(revision);
     }
 
-    /// Continues at `revision`, if that is higher than the current one.
+    /// Returns the revision that a skipped `revision` would be without the skip. Any other is returned unchanged.
+    fn without_skip(&self, revision: i64) -> i64 {
+        if self.skipped.contains(&revision) {
+            revision - (self.skipped.end - self.skipped.start + 1)
+        } else {
+            revision
+        }
+    }
+
+    /// Continues at `revision`, if that is higher than the current one. The newest writes move behind the skip.
     pub(super) fn skip_to(&mut self, revision: i64) {
-        self.skipped = self.revision + 1..revision;
-        self.revision = self.revision.max(revision);
+        if revision <= self.revision {
+            return;
+        }
+        let last_kept = self.revision - renumbered_revisions(revision);
+        let distance = revision - self.revision;
+        let renumber = |revision: &mut i64| {
+            if *revision > last_kept {
+                *revision += distance;
+            }
+        };
+        for (key, mut versions) in self.keys.clone() {
+            for version in versions.iter_mut() {
+                renumber(&mut version.revision);
+                if let Some(pair) = version.pair.as_mut().map(Arc::make_mut) {
+                    renumber(&mut pair.create_revision);
+                    renumber(&mut pair.mod_revision);
+                }
+            }
+            self.keys.insert(key, versions);
+        }
+        renumber(&mut self.compacted);
+        self.skipped = last_kept + 1..last_kept + distance;
+        self.revision = revision;
     }
 
     /// If `revision` was skipped, returns the revision at which the cluster continued.
@@ -117,7 +155,9 @@ impl Keyspace {
             Op::Get { revision, .. } | Op::HashKvAt { revision } => self.check_readable(*revision),
             Op::Compact { revision } if *revision > self.revision => Err(Refusal::FutureRevision),
             Op::Leader { name } if self.holder(name).is_none() => Err(Refusal::NobodyElected),
-            Op::Compact { revision } if *revision <= self.compacted => Err(Refusal::Compacted),
+            Op::Compact { revision } if self.without_skip(*revision) <= self.compacted => {
+                Err(Refusal::Compacted)
+            }
             _ => Ok(()),
         })
     }

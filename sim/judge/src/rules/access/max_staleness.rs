@@ -1,8 +1,8 @@
 //! Checks the bound on staleness (P37): the state that decides a call has every entry that any member had applied that long
 //! before the call was sent. No fault suspends the rule.
 //!
-//! `--max-staleness` covers all calls, also those of the v2 API. The default bound covers the calls that get keys or a backup
-//! from a state with a user.
+//! `--max-staleness` covers all calls, also those of the v2 API. The default bound covers the calls that get keys from a
+//! state with a user. Unless the bound is `off`, that of a backup is zero.
 
 use crate::facts::clocks::drift_bounds;
 use crate::facts::timeline::{Timeline, events};
@@ -19,7 +19,6 @@ pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Opt
     let history = timeline.history;
     let limits = history.header.limits?;
     let bound_ms = limits.max_staleness_ms.or(limits.key_staleness_ms)?;
-    let bound_us = drift_bounds(u128::from(bound_ms) * 1_000, history.header.tokens).1;
     let (mut commits_us, mut served) = (BTreeMap::new(), BTreeMap::new());
     // The change in the number of users, by log index.
     let mut user_changes = BTreeMap::new();
@@ -39,9 +38,13 @@ pub(crate) fn check(timeline: &Timeline<'_>, coverage: &mut RuleCoverage) -> Opt
     timeline.calls_in_order().filter(is_decided_alone).find_map(|call| {
         let index = *served.get(&call.number)?;
         let has_users = || user_changes.range(..=index).map(|it| it.1).sum::<i64>() > 0;
-        if limits.max_staleness_ms.is_none() && !(has_got_keys(&call) && has_users()) {
+        // A backup has every write that was committed before the call.
+        let is_backup = matches!(call.op, Op::Snapshot {}) && call.reply().is_some();
+        if limits.max_staleness_ms.is_none() && !is_backup && !(has_got_keys(&call) && has_users()) {
             return None;
         }
+        let bound_ms = if is_backup { 0 } else { bound_ms };
+        let bound_us = drift_bounds(u128::from(bound_ms) * 1_000, history.header.tokens).1;
         coverage.count(Rule::Staleness, true);
         let (missed, committed_us) = commits_us.range(index.checked_add(1)?..).next()?;
         let stale_us = call.sent_us.checked_sub(*committed_us).filter(|it| *it > bound_us)?;
@@ -62,6 +65,6 @@ fn is_decided_alone(call: &Call<'_>) -> bool {
 }
 
 fn has_got_keys(call: &Call<'_>) -> bool {
-    let reads_keys = matches!(call.op, Op::Get { .. } | Op::Txn { .. } | Op::Snapshot {});
+    let reads_keys = matches!(call.op, Op::Get { .. } | Op::Txn { .. });
     call.reply().is_some() && (reads_keys || call.op.is_watch())
 }

@@ -8,6 +8,7 @@
 //! of the former cluster may be valid in the new cluster.
 
 use crate::facts::timeline::Timeline;
+use crate::model::renumbered_revisions;
 use crate::property::Property;
 use crate::record::words::{describe_op, seconds};
 use crate::record::{
@@ -41,6 +42,16 @@ struct ForceNewClusterRestart<'h> {
     entries: Vec<&'h EntryAppliedEvent>,
     /// The log entry that `--force-new-cluster` appended. It is the first entry that belongs to the new cluster.
     first_entry: &'h EntryAppliedEvent,
+}
+
+impl ForceNewClusterRestart<'_> {
+    /// Returns the index before the first entry whose write the new cluster has renumbered, or `u64::MAX`.
+    fn last_index_with_kept_revision(&self) -> u64 {
+        let last_revision = self.entries.last().map_or(0, |entry| entry.kv_revision);
+        let last_kept = last_revision - renumbered_revisions(self.first_entry.kv_revision);
+        let renumbered = self.entries.iter().find(|it| it.kv_revision > last_kept);
+        renumbered.map_or(u64::MAX, |entry| entry.index.saturating_sub(1))
+    }
 }
 
 impl<'h> ForceNewClusterRecovery<'h> {
@@ -320,8 +331,8 @@ impl<'h> ForceNewClusterRecovery<'h> {
 
     /// Rewrites the history's events so that they describe only the raft log that survived `--force-new-cluster`.
     ///
-    /// Events are copied unchanged until a member applies an entry that is missing from the surviving log. From that
-    /// point on, the events that the old cluster's members recorded are dropped. Calls to the old cluster that return
+    /// Events are copied unchanged until a member applies an entry that is missing from the surviving log, or whose
+    /// revision the new cluster has changed. From that point on, the events that the old cluster's members recorded are dropped. Calls to the old cluster that return
     /// after that point get an unknown outcome, because their effects may be lost.
     fn recovered_events(
         &self,
@@ -329,6 +340,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         shared_index: u64,
         former_calls: &BTreeSet<u64>,
     ) -> Vec<Event> {
+        let shared_index = shared_index.min(start.last_index_with_kept_revision());
         let is_beyond =
             |event: &Event| reached_index(&event.what).is_some_and(|(_, at)| at > shared_index);
         let fork = self.before().iter().position(is_beyond);

@@ -181,7 +181,7 @@ fn plan_with_an_invalid_cluster_configuration_is_rejected() {
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"3.5\"]",
-            "cluster.versions: must be one of 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, 0.6.0, not \"3.5\"",
+            "cluster.versions: must be one of 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, 0.6.0, 0.10.0, not \"3.5\"",
         ),
         (
             "members = 3",

@@ -5,13 +5,14 @@ use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
 /// The server versions that simulated members can run.
-const KNOWN_VERSIONS: [Version; 6] = [
+const KNOWN_VERSIONS: [Version; 7] = [
     Version::OLDEST,
     Version::V0_2,
     Version::V0_3,
     Version::V0_4,
     Version::V0_5,
     Version::V0_6,
+    Version::V0_10,
 ];
 
 impl Plan {

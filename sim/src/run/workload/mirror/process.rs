@@ -53,6 +53,7 @@ fn settings(context: &MirrorContext) -> MirrorSettings {
         }
     };
     MirrorSettings {
+        confirmed_auth_revision: None,
         from: connection(MirrorSide::Source),
         to: connection(MirrorSide::Destination),
         prefix: if context.spec.prefix { PREFIX } else { "" }.to_owned(),

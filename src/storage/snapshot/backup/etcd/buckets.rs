@@ -5,6 +5,7 @@
 use super::super::error::BackupError;
 use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
 use super::rows::InMemoryBoltBucket;
+use super::v2_rows::V2_BUCKET;
 use crate::bolt::{BoltDatabase, BoltError, BoltRow, BucketCursor, BucketLocation};
 use crate::storage::tables::BACKUP_FORMAT;
 use bytes::Bytes;
@@ -63,6 +64,8 @@ pub(in crate::storage::snapshot::backup) struct EtcdBuckets {
     pub(in crate::storage::snapshot::backup) may_have_v2: bool,
     /// The extra bbolt bucket that Gatehouse adds to its own backups. It is empty if the file has no such bucket.
     pub(super) own: InMemoryBoltBucket,
+    /// The data of the v2 API, which only Gatehouse's backups have.
+    pub(super) v2: InMemoryBoltBucket,
     /// Names of the buckets in the file that belong to neither etcd nor Gatehouse.
     pub(super) unknown: Vec<Bytes>,
 }
@@ -94,6 +97,7 @@ impl EtcdBuckets {
             may_have_v2: storage_version.is_none() && own.0.is_empty(),
             meta,
             own,
+            v2: take(V2_BUCKET)?,
             auth: take("auth")?,
             users: take("authUsers")?,
             roles: take("authRoles")?,

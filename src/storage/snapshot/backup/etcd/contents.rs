@@ -1,11 +1,12 @@
 //! Builds the buckets of an etcd database from the replicated state, except for the bucket of key versions.
 
-use super::maintenance_roles;
+use super::rows::BucketContents;
 use super::version::encode_revision;
+use super::{maintenance_roles, v2_rows};
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
     KvRevision, MemberRecord, MemberRole, Permission, PersistedStateRecords, RoleName, UserRecord,
-    is_skip_end, merge_role_rows,
+    merge_role_rows,
 };
 use crate::storage::record::conf_state;
 use crate::storage::tables::BACKUP_FORMAT;
@@ -14,9 +15,6 @@ use prost::Message as _;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The rows of one bucket, sorted by key.
-pub(super) type BucketContents = BTreeMap<Vec<u8>, Vec<u8>>;
-
 /// Name of the extra bbolt bucket that Gatehouse adds to each backup. etcd ignores this bucket.
 pub(super) const GATEHOUSE_BUCKET: &str = "gatehouse";
 
@@ -24,7 +22,8 @@ pub(super) const GATEHOUSE_BUCKET: &str = "gatehouse";
 /// each backup. It lets a later Gatehouse version recognise the format of the backup.
 pub(super) const FORMAT_ROW: &str = "format";
 
-/// Key of the row that holds the current revision, if a recovery has skipped to it and no key has changed since.
+/// Key of the row in which release 0.9.0 has stored the current revision, if a recovery had skipped to it and no key had
+/// changed since.
 pub(super) const REVISION_ROW: &str = "revision";
 
 /// Converts the replicated state in `image` to the bbolt buckets of an etcd database. Returns a map from bucket name to
@@ -73,11 +72,7 @@ pub(super) fn buckets(image: PersistedStateRecords) -> BTreeMap<&'static str, Bu
     });
     let mut own = named_rows([(FORMAT_ROW, BACKUP_FORMAT.to_be_bytes().to_vec())]);
     own.extend(maintenance_roles::row(&image.meta));
-    let revision = image.meta.kv_revision;
-    if is_skip_end(revision) {
-        own.insert(REVISION_ROW.into(), revision.to_be_bytes().into());
-    }
-    BTreeMap::from([
+    let mut buckets = BTreeMap::from([
         ("alarm", alarms),
         ("auth", named_rows(auth)),
         ("authRoles", roles.collect()),
@@ -89,7 +84,9 @@ pub(super) fn buckets(image: PersistedStateRecords) -> BTreeMap<&'static str, Bu
         ("members", members),
         ("members_removed", removed),
         ("meta", meta(&image)),
-    ])
+    ]);
+    buckets.extend(v2_rows::bucket(image.v2).map(|rows| (v2_rows::V2_BUCKET, rows)));
+    buckets
 }
 
 fn named_rows<const N: usize>(rows: [(&str, Vec<u8>); N]) -> BucketContents {

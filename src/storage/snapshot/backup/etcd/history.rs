@@ -6,7 +6,7 @@ use super::buckets::KeyBucket;
 use super::rows::NUMBER_MAX;
 use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
 use crate::bolt::{BoltDatabase, BoltValue};
-use crate::state::KvRevision;
+use crate::state::{KvRevision, is_skip_end};
 use crate::storage::revision_gaps::RevisionGapChecker;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ impl EtcdRevisionHistory {
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
         versions: &KeyBucket,
-        (mut compacted, skipped_to): (i64, i64),
+        (mut compacted, mut skipped_to): (i64, i64),
         bump: u64,
     ) -> Result<EtcdRevisionHistory, BackupError> {
         let after =
@@ -64,6 +64,10 @@ impl EtcdRevisionHistory {
                         newer.insert(key, at);
                         revisions.advance(at).map_err(|_| MISSING_REVISION)?;
                     }
+                }
+                // The history before the skip of a recovery stays readable.
+                EtcdKeyBucketRow::RevisionBump(revision) if is_skip_end(revision) => {
+                    skipped_to = skipped_to.max(revision);
                 }
                 // A revision bump leaves a gap. Treat all earlier revisions as compacted, so that the gap is not
                 // mistaken for damage.

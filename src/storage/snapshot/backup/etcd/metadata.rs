@@ -5,8 +5,8 @@ use super::super::error::BackupError;
 use super::buckets::{EtcdBuckets, KeyBucket};
 use super::contents::REVISION_ROW;
 use super::history::EtcdRevisionHistory;
-use super::maintenance_roles;
 use super::rows::decode_row;
+use super::{maintenance_roles, v2_rows};
 use crate::bolt::BoltDatabase;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
@@ -62,6 +62,7 @@ impl EtcdSnapshotMetadata {
             leases,
             alarms,
             versions,
+            v2,
             may_have_v2,
             unknown,
             ..
@@ -91,6 +92,7 @@ impl EtcdSnapshotMetadata {
         for (id, lease) in &leases.0 {
             rows.push(lease_row(id, lease, meta.applied_index)?);
         }
+        rows.extend(v2_rows::store_rows(v2)?);
         // Members compare their digests, which must differ if they were restored from different files.
         let digest = checksum(history.digest, &rows);
         rows[0] = state_row(&StateMeta { digest, ..meta });

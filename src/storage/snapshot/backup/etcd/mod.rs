@@ -4,6 +4,7 @@
 //! | bucket | key | value | counterpart in the store |
 //! |---|---|---|---|
 //! | `key` | revision, `_`, number of the change within it (8 bytes each, big-endian); followed by `t` for a deletion | `mvccpb.KeyValue` | `kv` |
+//! | | the current revision, if no key has changed since a recovery | empty | the current revision |
 //! | `lease` | id, 8 bytes, big-endian | `leasepb.Lease` | `leases` |
 //! | `authUsers`, `authRoles` | name | `authpb.User`, `authpb.Role` | `users`, `roles` |
 //! | `auth` | `authEnabled` | one byte | whether authentication is on |
@@ -17,7 +18,8 @@
 //! | `cluster` | | | none; the bucket is empty, because a new cluster determines its own version |
 //! | `gatehouse` | `format` | 4 bytes, big-endian | the format of the rows, 6; etcd ignores this bucket |
 //! | | `maintenance_roles`, if any is active | the auth revision (8 bytes), then one bit for each role (4 bytes), big-endian | the active maintenance roles; a restore ignores the row if the file has another auth revision |
-//! | | `revision`, if no key has changed since a recovery | 8 bytes, big-endian | the current revision |
+//! | | `revision`, only from release 0.9.0 | 8 bytes, big-endian | the current revision, if no key has changed since a recovery |
+//! | `gatehouse_v2` | see `v2_rows.rs` | | `v2`, without the events |
 //!
 //! | if the file | `gatehouse restore` |
 //! |---|---|
@@ -35,6 +37,7 @@ mod maintenance_roles;
 mod metadata;
 mod rows;
 mod stream;
+mod v2_rows;
 mod version;
 
 pub(super) use buckets::{EtcdBuckets, EtcdRelease, KeyBucket};

@@ -11,6 +11,9 @@ use std::io::{Read, Seek};
 /// far enough below `i64::MAX` that the restored cluster can keep counting without overflow.
 pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
+/// The rows of one bucket, sorted by key.
+pub(super) type BucketContents = BTreeMap<Vec<u8>, Vec<u8>>;
+
 /// The rows of a small bbolt bucket, loaded into memory.
 #[derive(Default)]
 pub(in crate::storage::snapshot::backup) struct InMemoryBoltBucket(

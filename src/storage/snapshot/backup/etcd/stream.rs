@@ -3,10 +3,11 @@
 
 use super::super::checksum::CHECKSUM_BYTES;
 use super::buckets::KEY_BUCKET;
-use super::contents::{BucketContents, buckets};
-use super::version::encode_row;
+use super::contents::buckets;
+use super::rows::BucketContents;
+use super::version::{encode_revision, encode_row};
 use crate::bolt::{PageWriter, TreeBuilder};
-use crate::state::KvRevision;
+use crate::state::{KvRevision, is_skip_end};
 use crate::storage::StorageError;
 use crate::storage::record::decode_kv;
 use crate::storage::row_checksum::verify_checksum;
@@ -40,6 +41,7 @@ struct BackupSource {
     /// Contents of all bbolt buckets of the backup except the `key` bucket. The `key` bucket is not held in memory,
     /// because its rows are read from `snapshot` while the backup is sent.
     other_buckets: BTreeMap<&'static str, BucketContents>,
+    revision: i64,
 }
 
 impl BackupStream {
@@ -53,10 +55,11 @@ impl BackupStream {
     /// Returns an error if the store cannot be read. The member then stops.
     pub(crate) fn new(snapshot: StoreSnapshot) -> io::Result<BackupStream> {
         let image = snapshot.without_versions();
-        let others = buckets(image.map_err(|failure| snapshot.report_failure(failure))?);
+        let image = image.map_err(|failure| snapshot.report_failure(failure))?;
         let source = BackupSource {
             snapshot,
-            other_buckets: others,
+            revision: image.meta.kv_revision,
+            other_buckets: buckets(image),
         };
         let mut counted = BackupWriter {
             count_only: true,
@@ -116,6 +119,8 @@ struct BackupWriter {
     pages: PageWriter,
     versions: TreeBuilder,
     cursor: SnapshotCursor,
+    /// The key of the last row in `versions`.
+    last_key: Vec<u8>,
     /// Whether this writer only counts the pages of the backup instead of sending them. Counting needs only the size of
     /// each value, so large values are not read.
     count_only: bool,
@@ -127,6 +132,7 @@ impl Default for BackupWriter {
             pages: PageWriter::new(PAGE_BYTES),
             versions: TreeBuilder::default(),
             cursor: SnapshotCursor::KV_START,
+            last_key: Vec::new(),
             count_only: false,
         }
     }
@@ -152,10 +158,19 @@ impl BackupWriter {
             let (key, value) = to_etcd_row(&stored.key, &stored.value)
                 .map_err(|failure| source.snapshot.report_failure(failure))?;
             self.versions.row(&key, &value, &mut self.pages);
+            self.last_key = key;
         }
         if let Some(next) = next.filter(SnapshotCursor::is_in_kv_table) {
             self.cursor = next;
             return Ok(None);
+        }
+        // etcd takes the current revision from the last row. An empty one is how `etcdutl` raises it.
+        let current = encode_revision(KvRevision {
+            main: source.revision,
+            sub: 0,
+        });
+        if is_skip_end(source.revision) && self.last_key < current {
+            self.versions.row(&current, &[], &mut self.pages);
         }
         let mut names = TreeBuilder::default();
         let versions = std::mem::take(&mut self.versions).finish(&mut self.pages);
