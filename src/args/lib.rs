@@ -439,13 +439,11 @@ fn parse_emulated_version(text: &str) -> Result<Version, String> {
     let version: Version = text
         .parse()
         .map_err(|error: ParseVersionError| error.to_string())?;
-    if (Version::OLDEST..=Version::CURRENT).contains(&version) {
-        return Ok(version);
-    }
-    let (oldest, own) = (Version::OLDEST, Version::CURRENT);
-    Err(format!(
-        "must be a cluster version between {oldest} and {own}"
-    ))
+    let expected = "must be a cluster version: 0.1 to 0.6, or 0.10. Releases 0.5 to 0.8 have 0.5, and release 0.9 has 0.6";
+    version
+        .is_cluster_version()
+        .then_some(version)
+        .ok_or_else(|| expected.to_owned())
 }
 
 fn max_staleness(text: &str) -> Result<Duration, String> {

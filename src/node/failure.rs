@@ -63,7 +63,8 @@ pub enum MemberError {
     /// The member must give way to peers of another history.
     #[error(
         "the data of this member ({own}) belongs to another history than that of {}: one side was restored, forced or \
-         started without data. No data has been exchanged. If the others have the right data, move this member's data \
+         started without data. No data has been exchanged. A restored or forced side has a far higher term, but may still \
+         lack writes of the other. If the others have the right data, move this member's data \
          directory aside, and replace the member. If this member has the right data, stop the others and move their \
          directories aside; then start the members that share this data, or this one with --force-new-cluster. See \
          docs/recovery.md",
@@ -77,16 +78,16 @@ pub enum MemberError {
     },
     /// The member was to begin a forced or restored cluster, but its peers are another cluster.
     #[error(
-        "this member ({own}) does not begin a new history, because {reason}. If that side has the right data, start \
-         this member without --force-new-cluster, or move its restored directory aside. Otherwise stop those peers first. \
-         To restore a cluster of several members, give `gatehouse restore` the --initial-cluster of all. For a drill on a \
-         copy, add --ignore-running-peers"
+        "this member ({own}) does not begin a new history, because {reason}. {advice}. To begin one anyway, as for a drill on \
+         a copy, add --ignore-running-peers"
     )]
     PeersAreRunning {
         /// The end of this member's log.
         own: LastEntry,
         /// The peers, and what they have answered.
         reason: String,
+        /// What the operator can do.
+        advice: &'static str,
     },
     /// The member has `--force-new-cluster`, but no data.
     #[error(

@@ -59,6 +59,8 @@ struct Known {
     /// The peers that had another history when they were last dialled.
     foreign: BTreeMap<u64, ForeignPeer>,
     has_met_foreign: bool,
+    /// Whether this member has founded its cluster a second time, after it lost its data.
+    has_lost_data: bool,
     progress: RaftProgress,
     /// Ticks since this member or a peer last knew a leader, or `None` if that is too long ago.
     leaderless_ticks: Option<u32>,
@@ -75,9 +77,11 @@ struct ForeignPeer {
 pub(super) struct RaftProgress {
     term: u64,
     last_entry: LastEntry,
+    committed: u64,
     has_entries: bool,
     has_leader: bool,
     revision: u64,
+    skips_revisions: bool,
 }
 
 impl RaftProgress {
@@ -89,9 +93,11 @@ impl RaftProgress {
                 index: log.last_index(),
                 term: log.last_term(),
             },
+            committed: log.committed,
             has_entries: log.first_index() <= log.last_index(),
             has_leader: node.raft.leader_id != raft::INVALID_ID,
             revision: state.meta().kv_revision.unsigned_abs(),
+            skips_revisions: state.skips_revisions(),
         }
     }
 }
@@ -117,6 +123,7 @@ impl Known {
     fn report(&self) -> MemberReport {
         MemberReport {
             last_entry: self.progress.last_entry,
+            committed: self.progress.committed,
             revision: self.progress.revision,
             has_leader: self.progress.has_leader,
             is_serving: self.leaderless_ticks.is_some(),
@@ -126,10 +133,12 @@ impl Known {
     /// Whether this member is newly restored, and must not help the peer with `metadata` to a quorum. That peer may be left
     /// from an earlier restore of the same backup, unless it has a leader or its cluster began after this restore. The
     /// clock of a restore sets the term, and the clock of a cluster's first entry the revision (`state/revision_skip.rs`).
+    /// A cluster that skips no revisions does not show when it began.
     fn suspects_earlier_restore(&self, metadata: &MetadataMap) -> bool {
         let is_newly_restored =
             self.own.origin != 0 && self.own.id == HistoryId::Pending && !self.progress.has_entries;
         is_newly_restored
+            && self.progress.skips_revisions
             && matches!(history_of(metadata).id, HistoryId::Drawn(_))
             && MemberReport::of(metadata)
                 .is_some_and(|peer| !peer.has_leader && peer.revision <= self.progress.term)
@@ -224,6 +233,24 @@ impl PeerHistories {
         Ok(())
     }
 
+    /// Takes note of a stream from `sender`, which has this member's cluster id. The flags of a member that has founded a
+    /// cluster alone name no peer that it could ask, so only such a stream shows that it has started again without its data.
+    pub(super) fn note_caller(&self, sender: u64, metadata: &MetadataMap) {
+        let mut known = self.known();
+        let report = MemberReport::of(metadata);
+        let own_index = known.progress.last_entry.index;
+        if known.own.origin == 0
+            && known.members.len() == 1
+            && !known.own.admits(history_of(metadata))
+            && report.is_some_and(|it| it.is_serving && it.last_entry.index > own_index)
+        {
+            let has_forced = false;
+            let peer = ForeignPeer { has_forced, report };
+            known.foreign.insert(sender, peer);
+            known.has_lost_data = true;
+        }
+    }
+
     /// Rejects a frame of an open stream, if either member has meanwhile got an id that the other does not have.
     pub(super) fn check_frame(&self, sender: u64, other: ClusterHistory) -> Result<(), Status> {
         let mut known = self.known();
@@ -298,7 +325,7 @@ impl PeerHistories {
     ///
     /// # Errors
     /// Returns [`MemberError::OtherHistory`] if this member must give way: the voters of other histories leave it no quorum,
-    /// or a former peer has forced a new cluster and this member's own cluster is not serving.
+    /// a former peer has forced a new cluster and this member's own cluster is not serving, or it has lost its data.
     pub(super) fn tick(
         &self,
         state: &State,
@@ -324,7 +351,7 @@ impl PeerHistories {
         let is_replaced = known.foreign.values().any(|peer| peer.has_forced)
             && known.untried.is_empty()
             && known.leaderless_ticks.is_none();
-        if !is_outvoted && !is_replaced {
+        if !is_outvoted && !is_replaced && !known.has_lost_data {
             return Ok(());
         }
         let describe = |(id, peer): (&u64, &ForeignPeer)| {

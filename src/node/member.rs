@@ -377,6 +377,13 @@ impl OpenedStore {
         let has_force_flag = self.options.force_new_cluster;
         RecoveredMember::find(config, has_force_flag, &self.storage, &self.loaded)
     }
+
+    /// Stores that the member has met another recovery of its data. That holds until its log changes.
+    pub(crate) async fn remember_other_recovery(self) -> Result<(), MemberError> {
+        let number = blocking(|| self.storage.set_recovery_met(self.loaded.last_index))?;
+        self.disk.barrier().await.map_err(MemberError::Disk)?;
+        self.commits.record(number).map_err(MemberError::Disk)
+    }
 }
 
 /// Carries out `--force-new-cluster` if it is set. Then copies the cluster id and the member id from the store into `config`.

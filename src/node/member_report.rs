@@ -7,6 +7,7 @@ use tonic::metadata::MetadataMap;
 
 const LAST_INDEX_KEY: &str = "gatehouse-last-index";
 const LAST_TERM_KEY: &str = "gatehouse-last-term";
+const COMMITTED_KEY: &str = "gatehouse-committed";
 const REVISION_KEY: &str = "gatehouse-revision";
 const HAS_LEADER_KEY: &str = "gatehouse-has-leader";
 const IS_SERVING_KEY: &str = "gatehouse-is-serving";
@@ -14,6 +15,8 @@ const IS_SERVING_KEY: &str = "gatehouse-is-serving";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct MemberReport {
     pub(super) last_entry: LastEntry,
+    /// Index of the last entry that the member knows to be committed.
+    pub(super) committed: u64,
     /// The applied key-value revision.
     pub(super) revision: u64,
     pub(super) has_leader: bool,
@@ -25,6 +28,7 @@ impl MemberReport {
     pub(super) fn attach(self, metadata: &mut MetadataMap) {
         attach_id(LAST_INDEX_KEY, self.last_entry.index, metadata);
         attach_id(LAST_TERM_KEY, self.last_entry.term, metadata);
+        attach_id(COMMITTED_KEY, self.committed, metadata);
         attach_id(REVISION_KEY, self.revision, metadata);
         attach_id(HAS_LEADER_KEY, self.has_leader.into(), metadata);
         attach_id(IS_SERVING_KEY, self.is_serving.into(), metadata);
@@ -37,6 +41,7 @@ impl MemberReport {
                 index: id_of(LAST_INDEX_KEY, metadata)?,
                 term: id_of(LAST_TERM_KEY, metadata)?,
             },
+            committed: id_of(COMMITTED_KEY, metadata)?,
             revision: id_of(REVISION_KEY, metadata)?,
             has_leader: id_of(HAS_LEADER_KEY, metadata)? != 0,
             is_serving: id_of(IS_SERVING_KEY, metadata)? != 0,

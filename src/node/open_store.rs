@@ -24,6 +24,9 @@ pub(super) async fn open(
     let ids = (config.cluster_id, config.member_id);
     let version = version_config.initial_cluster_version(config.members.len());
     let opened = open_as(ids, (&members, version), may_create, disk).await?;
+    if opened.1.created {
+        tracing::info!("there was no store in {disk}, so this member starts without data");
+    }
     let stored = &opened.1.image.members;
     if config.members.len() > 1
         && stored.len() == 1

@@ -7,7 +7,7 @@ use super::parts::{MemberTlsConfig, ServerError, WaitCallback};
 use crate::api;
 use crate::config::{Config, OptionalMemberConfig, RollingUpgradeConfig};
 use crate::node::{
-    MemberError, RecoveredMember, RunningMember, confirm_first_start, fetch_ids,
+    MemberError, OpenedStore, RecoveredMember, RunningMember, confirm_first_start, fetch_ids,
     first_start_peer_router,
 };
 use crate::platform::{Listener, ServeOptions, serve_for_now, watched};
@@ -88,15 +88,15 @@ pub(super) async fn join(
     Ok(joined.transpose()?.map(|()| (peers, listeners)))
 }
 
-/// Awaits `start` once the peers of the `recovered` member allow it, and answers them until it has started. Its clients wait,
+/// Gives `store` to `start` once the peers of the `recovered` member allow it, and answers them until it has started. Its clients wait,
 /// because that takes only a few election timeouts. Returns `None` if `stop` was signalled.
-pub(super) async fn ask_and_start(
-    recovered: &RecoveredMember,
+pub(super) async fn ask_and_start<F: Future<Output = Result<RunningMember, MemberError>>>(
+    (recovered, store): (&RecoveredMember, OpenedStore),
     config: &Config,
     tls: &MemberTlsConfig,
     peers: ListenerList,
     stop: &mut watch::Receiver<bool>,
-    start: impl Future<Output = Result<RunningMember, MemberError>>,
+    start: impl FnOnce(OpenedStore) -> F,
 ) -> Result<Option<(RunningMember, ListenerList)>, ServerError> {
     let peers = serve_peers(peers, &recovered.router(), config, tls);
     let asked = tokio::select! {
@@ -105,8 +105,12 @@ pub(super) async fn ask_and_start(
         asked = recovered.ask_peers(config, tls.to_peers.as_ref()) => Some(asked),
     };
     let started = match asked {
-        Some(Ok(())) => start.await.map(Some),
-        refused_or_stopped => refused_or_stopped.transpose().map(|_| None),
+        Some(Ok(())) => start(store).await.map(Some),
+        Some(Err(refusal)) if refusal.is_lasting => {
+            (store.remember_other_recovery().await).and(Err(refusal.error))
+        }
+        Some(Err(refusal)) => Err(refusal.error),
+        None => Ok(None),
     };
     let peers = reclaim_listeners(peers).await?;
     Ok(started?.map(|member| (member, peers)))

@@ -194,20 +194,23 @@ async fn start_member(
         (ports, options.is_unknown) = (returned, true);
     };
     let recovered = store.recovered_member(&config)?;
-    let start = RunningMember::start_audited(
-        store,
-        audit.clone(),
-        config.clone(),
-        parts.clock.clone(),
-        Arc::clone(&parts.observer),
-        tls.to_peers.clone(),
-        stop_member,
-    );
+    let start = |store| {
+        RunningMember::start_audited(
+            store,
+            audit.clone(),
+            config.clone(),
+            parts.clock.clone(),
+            Arc::clone(&parts.observer),
+            tls.to_peers.clone(),
+            stop_member,
+        )
+    };
     let Some(recovered) = recovered.filter(|_| !extras.ignores_running_peers) else {
-        return Ok(Some((start.await?, ports)));
+        return Ok(Some((start(store).await?, ports)));
     };
     let (peers, clients) = ports;
-    let started = first_start::ask_and_start(&recovered, &config, tls, peers, stop, start).await?;
+    let started =
+        first_start::ask_and_start((&recovered, store), &config, tls, peers, stop, start).await?;
     Ok(started.map(|(member, peers)| (member, (peers, clients))))
 }
 

@@ -1,8 +1,8 @@
-//! The store's part of `--force-new-cluster`: the transaction that starts the new cluster, and the record that the flag
-//! has been used.
+//! The store's part of `--force-new-cluster`: the transaction that starts the new cluster, and the records of earlier
+//! attempts at a recovery.
 
 use super::load::{self, MetaTable};
-use super::tables::{CLUSTER_KEY, FORCED_KEY};
+use super::tables::{CLUSTER_KEY, FORCED_KEY, RECOVERY_MET_KEY};
 use super::{CommitDurability, LoadedStore, Storage, StorageError};
 use crate::state::{StateMeta, skip_counter};
 use raft::eraftpb::HardState;
@@ -27,6 +27,22 @@ impl Storage {
         transaction
             .tables()
             .put_number(FORCED_KEY, u64::from(is_forced))?;
+        transaction.commit()
+    }
+
+    /// Returns the last log index at which the member has met another recovery of its data.
+    pub(crate) fn recovery_met_at(&self) -> Result<Option<u64>, StorageError> {
+        self.health.guard(|| {
+            let store = self.store_file().database.begin_read()?;
+            let index = MetaTable::open(&store)?.number_or_zero(RECOVERY_MET_KEY)?;
+            Ok((index != 0).then_some(index))
+        })
+    }
+
+    /// Stores `index` for [`Storage::recovery_met_at`], and returns the number of the synced transaction.
+    pub(crate) fn set_recovery_met(&self, index: u64) -> Result<u64, StorageError> {
+        let transaction = self.begin(CommitDurability::Synced)?;
+        transaction.tables().put_number(RECOVERY_MET_KEY, index)?;
         transaction.commit()
     }
 

@@ -94,6 +94,9 @@ pub(super) const BLOBS_KEY: &str = "blobs";
 /// Key of the `meta` row that records whether the member was last started with `--force-new-cluster`. The row holds 1
 /// if it was, and 0 if not (8 bytes). It is absent until the flag is first used.
 pub(super) const FORCED_KEY: &str = "forced";
+/// Key of the `meta` row with the last log index (8 bytes) at which the member, when it was about to begin a history, met
+/// another recovery of its data. It is absent if that has never happened.
+pub(super) const RECOVERY_MET_KEY: &str = "recovery_met";
 
 /// Key of the `meta` row that holds raft's `eraftpb.HardState`: term, vote and commit index.
 pub(super) const HARD_STATE_KEY: &str = "hard_state";

@@ -9,7 +9,6 @@ mod yaml;
 
 use gatehouse_args::input::{FlagValueSource, IgnoredSetting, UserSuppliedFlagValue};
 use gatehouse_args::table::{self, FlagDefinition, FlagValueType};
-use std::ffi::OsString;
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 
@@ -177,13 +176,13 @@ impl ConfigFileReader<'_> {
         let reason = format!("ignoring unknown key '{key}'{}", advice.unwrap_or_default());
         let warning = self.error(entry.location, &reason);
         self.ignored.warnings.push(warning);
-        self.ignored.unknown.push(IgnoredSetting {
-            label: self.error(entry.location, &format!("the unknown key '{key}'")),
-            path: match &entry.value {
-                YamlValue::Scalar(text) => text.into(),
-                _ => OsString::new(),
-            },
-        });
+        let label = self.error(entry.location, &format!("the unknown key '{key}'"));
+        let setting = |path: &str| IgnoredSetting {
+            label: label.clone(),
+            path: path.into(),
+        };
+        let paths = [""].into_iter().chain(scalars(&entry.value));
+        self.ignored.unknown.extend(paths.map(setting));
         Ok(())
     }
 
@@ -201,6 +200,8 @@ impl ConfigFileReader<'_> {
             return self.report_unknown_key(entry).map(|()| None);
         };
         let value = match &entry.value {
+            // An unset variable in a template leaves the key without a value.
+            YamlValue::Null if name == "data-dir" => String::new(),
             YamlValue::Null => return Ok(None),
             YamlValue::Scalar(text) => to_flag_syntax(flag, text),
             YamlValue::List(items)
@@ -266,5 +267,15 @@ fn to_flag_syntax(flag: &FlagDefinition, text: &str) -> String {
             format!("{number}ns")
         }
         _ => text.to_owned(),
+    }
+}
+
+/// Returns the scalars in `value`, including nested ones.
+fn scalars(value: &YamlValue) -> Vec<&str> {
+    match value {
+        YamlValue::Null => Vec::new(),
+        YamlValue::Scalar(text) => vec![text],
+        YamlValue::List(items) => items.iter().flat_map(scalars).collect(),
+        YamlValue::Mapping(entries) => entries.iter().flat_map(|it| scalars(&it.value)).collect(),
     }
 }

@@ -29,13 +29,13 @@ pub struct IgnoredSetting {
 }
 
 impl DataDirInput {
-    /// `beside_file` has the flags and variables that a configuration file replaces, if there is one.
+    /// `outside_file` has all flags and variables. A configuration file replaces them all, and otherwise the last one counts.
     pub(super) fn new(
         merged: &MergedFlagValues,
-        beside_file: Option<Vec<UserSuppliedFlagValue>>,
+        outside_file: Vec<UserSuppliedFlagValue>,
+        has_config_file: bool,
         variables: &[(OsString, OsString)],
     ) -> DataDirInput {
-        let has_config_file = beside_file.is_some();
         let given = merged.get("data-dir");
         let has_empty_variable =
             (variables.iter()).any(|(name, value)| name == VARIABLE && value.is_empty());
@@ -46,7 +46,14 @@ impl DataDirInput {
                 .then(|| given.with_source("--data-dir")),
             None => (has_empty_variable && !has_config_file).then(|| VARIABLE.to_owned()),
         };
-        let replaced = beside_file.into_iter().flatten().filter_map(selected_path);
+        let is_replaced = |it: &UserSuppliedFlagValue| {
+            has_config_file
+                || it.flag.name == "data-dir" && given.is_some_and(|given| given.value != it.value)
+        };
+        let replaced = outside_file
+            .into_iter()
+            .filter(is_replaced)
+            .filter_map(selected_path);
         DataDirInput {
             is_set: given.is_some_and(|given| !given.value.is_empty()),
             empty_setting,

@@ -57,13 +57,13 @@ pub fn read(
         |given: &&UserSuppliedFlagValue| given.flag.name == CONFIG_FILE && !given.value.is_empty();
     let file = from_command_line.iter().rfind(names_file);
     let file = file.or(from_environment.iter().rfind(names_file));
-    let mut ignored_beside_file = None;
+    let has_config_file = file.is_some();
+    let outside_file = Vec::from_iter(from_environment.iter().chain(&from_command_line).cloned());
     let merged = if let Some(file) = file {
         let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
         let ignored = from_environment.iter().chain(&from_command_line);
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
         restrictions::check_ignored(ignored.clone(), &given)?;
-        ignored_beside_file = Some(Vec::from_iter(ignored.clone().cloned()));
         warnings.extend(format_warning(
             "ignoring flags and variables because a configuration file is given",
             ignored.map(UserSuppliedFlagValue::label),
@@ -87,7 +87,7 @@ pub fn read(
     Ok(ParsedFlags {
         args,
         warnings,
-        data_dir: DataDirInput::new(&merged, ignored_beside_file, &variables),
+        data_dir: DataDirInput::new(&merged, outside_file, has_config_file, &variables),
         merged_flags: merged,
     })
 }

@@ -24,7 +24,6 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     renamed("experimental-warning-apply-duration", ALL, "warning-apply-duration"),
     ignored("warning-unary-request-duration", SINCE_6, Duration, &["300ms"], SLOW_REQUEST_REASON),
     renamed("experimental-warning-unary-request-duration", SINCE_6, "warning-unary-request-duration"),
-    supported("audit-log", GATEHOUSE_ONLY, Text),
     supported("audit-level", GATEHOUSE_ONLY, Text),
     supported("listen-metrics-urls", ALL, Urls),
     supported("metrics", ALL, Text),

@@ -38,6 +38,7 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("tls-max-version", SINCE_5, Text),
     rejected("ca-file", BEFORE_4, Text, &[""], "use --trusted-ca-file and --client-cert-auth"),
     rejected("peer-ca-file", BEFORE_4, Text, &[""], "use --peer-trusted-ca-file"),
+    supported("audit-log", GATEHOUSE_ONLY, Text),
     supported("auth-token", ALL, Text),
     supported("auth-token-ttl", ALL, Count).with_zero_as_default(),
     supported("bcrypt-cost", ALL, Count).with_zero_as_default(),

@@ -2,6 +2,7 @@
 //! history beside another one that can serve. Peers that do not answer count as lost.
 //!
 //! A member answers from before its first question until it serves. Of two that start together, one therefore sees the other.
+//! A member that has seen another recovery of its data stores that fact, because the other one may be down at its next start.
 
 use super::{fetch_members, members_router};
 use crate::config::{Config, Member as ConfigMember};
@@ -13,7 +14,7 @@ use crate::node::metadata::{MEMBER_ID_KEY, attach_id, id_of};
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::node::recovery::{ENTRY_BATCH_BYTES_MAX, is_forced_now};
 use crate::pb::gatehousepb::MembersResponse;
-use crate::platform::{ClientTls, address_in, blocking, random_u64};
+use crate::platform::{ClientTls, address_in, blocking, is_unreachable, random_u64};
 use crate::state::{ClusterHistory, HistoryId, MemberOp, MemberRecord, MemberRole, Op, Version};
 use crate::storage::{LoadedStore, Storage};
 use crate::wire::member_record_to_pb;
@@ -22,7 +23,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use tonic::metadata::MetadataMap;
-use tonic::{Response, Status};
+use tonic::{Code, Response, Status};
 
 /// gRPC metadata key for a random number by which a member recognises its own answer. Its data may name its new address.
 const NONCE_KEY: &str = "gatehouse-nonce";
@@ -32,6 +33,16 @@ const BEING_FORCED: &str = "the member is forcing a new cluster";
 
 /// Number of election timeouts within which a peer notices that its leader has stopped.
 const LEADER_LOSS_ELECTION_TIMEOUTS: u32 = 3;
+
+const ADVICE_IF_FORCED: &str = "If that side has the right data, do not force this member. Otherwise stop those peers, and move \
+    their data directories aside";
+
+const ADVICE_IF_RESTORED: &str = "If you have restored several members for one cluster, restore them again, and give \
+    `gatehouse restore` the --initial-cluster of all. Otherwise stop the side with the wrong data, and move its data \
+    directories aside";
+
+const ADVICE_FOR_TLS: &str =
+    "Start this member with its usual flags for peer TLS, or stop that peer";
 
 /// A member that is about to begin a history from a backup or with `--force-new-cluster`.
 #[derive(Clone)]
@@ -46,6 +57,15 @@ pub(crate) struct RecoveredMember {
     /// The members, and the other peers in the flags.
     peers: Vec<ConfigMember>,
     nonce: u64,
+    /// Whether an earlier start has met another recovery of this data.
+    has_met_recovery: bool,
+}
+
+/// The reason why a member must not begin its history.
+pub(crate) struct Refusal {
+    pub(crate) error: MemberError,
+    /// Whether the peers have recovered the same data, so that stopping them does not settle which side counts.
+    pub(crate) is_lasting: bool,
 }
 
 /// The answer of a peer that has data.
@@ -74,7 +94,10 @@ impl RecoveredMember {
         }
         let members = blocking(|| members_after_log(storage, loaded))?;
         let peers = named_peers(config, loaded.member_id, &members);
-        Ok((!peers.is_empty()).then(|| RecoveredMember {
+        let has_met_recovery = storage.recovery_met_at()? == Some(loaded.last_index);
+        let must_ask = !peers.is_empty() || has_met_recovery;
+        Ok(must_ask.then(|| RecoveredMember {
+            has_met_recovery,
             is_forced,
             cluster_id: loaded.cluster_id,
             member_id: loaded.member_id,
@@ -123,37 +146,101 @@ impl RecoveredMember {
     /// Asks the peers until all have answered, or for one election timeout.
     ///
     /// # Errors
-    /// Returns [`MemberError::PeersAreRunning`] if this member must not begin its history.
+    /// Returns the refusal if this member must not begin its history.
     pub(crate) async fn ask_peers(
         &self,
         config: &Config,
         tls: Option<&ClientTls>,
-    ) -> Result<(), MemberError> {
+    ) -> Result<(), Refusal> {
         let began = Instant::now();
-        let refusal = |reason| MemberError::PeersAreRunning {
-            own: self.last_entry,
-            reason,
-        };
+        let mut urls = self.members.values().flat_map(|member| &member.peer_urls);
+        let needs_tls = tls.is_some() || urls.any(|url| url.starts_with("https:"));
+        // The peers that have accepted a connection, and then failed, in every round.
+        let mut is_rejecting = vec![needs_tls; self.peers.len()];
         loop {
             // The emulated version would keep the members of an upgraded cluster from answering.
             let ask = |peer| fetch_members(peer, Version::CURRENT, PeerTimeouts::new(config), tls);
             let responses = join_all(self.peers.iter().map(ask)).await;
-            let have_all_answered = responses.iter().all(Result::is_ok);
+            let mut failures = Vec::new();
+            for ((peer, response), rejects) in
+                self.peers.iter().zip(&responses).zip(&mut is_rejecting)
+            {
+                let failure = response.as_ref().err();
+                *rejects &=
+                    failure.is_some_and(|it| it.code() == Code::Unavailable && !is_unreachable(it));
+                failures.extend(failure.map(|it| (peer, it.message().to_owned(), *rejects)));
+            }
             let answers = self.peers.iter().zip(responses);
             let answers = answers.filter_map(|(peer, response)| self.read_answer(peer, response));
             let others = Vec::from_iter(answers.filter(|it| !self.begins_with(it)));
             if let Some(reason) = others.iter().find_map(|it| self.objection(it, &others)) {
-                return Err(refusal(reason));
+                return Err(self.refusal(reason, &others));
             }
             let waited = began.elapsed();
             match others.iter().find(|it| it.has_leader()) {
                 Some(led) if waited >= LEADER_LOSS_ELECTION_TIMEOUTS * config.election => {
-                    return Err(refusal(format!("{} has a leader", led.describe())));
+                    return Err(self.refusal(format!("{} has a leader", led.describe()), &others));
                 }
-                None if have_all_answered || waited >= config.election => return Ok(()),
+                None if failures.is_empty() || waited >= config.election => {
+                    return self.conclude(&failures);
+                }
                 _ => sleep(config.heartbeat).await,
             }
         }
+    }
+
+    /// Decides once no answer has objected. `failures` has each peer without an answer, the error, and whether the peer
+    /// runs but cannot be asked.
+    fn conclude(&self, failures: &[(&ConfigMember, String, bool)]) -> Result<(), Refusal> {
+        if self.has_met_recovery {
+            let reason = "an earlier start has met a peer that had recovered the same data";
+            let advice = "If that peer's cluster is the right one, move this data directory aside, and add the member to it";
+            return Err(self.advised_refusal(reason.to_owned(), advice));
+        }
+        for (peer, error, is_rejecting) in failures {
+            let peer = &peer.peer_address;
+            if *is_rejecting {
+                let reason = format!("the peer at {peer} runs, but cannot be asked ({error})");
+                return Err(self.advised_refusal(reason, ADVICE_FOR_TLS));
+            }
+            tracing::warn!(peer, error, "a peer does not answer, and counts as lost");
+        }
+        Ok(())
+    }
+
+    fn refusal(&self, reason: String, others: &[PeerAnswer<'_>]) -> Refusal {
+        let advice = match self.is_forced {
+            true => ADVICE_IF_FORCED,
+            false => ADVICE_IF_RESTORED,
+        };
+        Refusal {
+            is_lasting: others.iter().any(|it| self.is_other_recovery(it)),
+            ..self.advised_refusal(reason, advice)
+        }
+    }
+
+    fn advised_refusal(&self, reason: String, advice: &'static str) -> Refusal {
+        let own = self.last_entry;
+        Refusal {
+            error: MemberError::PeersAreRunning {
+                own,
+                reason,
+                advice,
+            },
+            is_lasting: false,
+        }
+    }
+
+    /// Whether the peer of `answer` has been forced out of this member's cluster, or restored from this member's backup.
+    fn is_other_recovery(&self, answer: &PeerAnswer<'_>) -> bool {
+        answer
+            .cluster_id()
+            .is_some_and(|cluster_id| match self.is_forced {
+                true => {
+                    cluster_id != self.cluster_id && self.members.contains_key(&answer.member_id)
+                }
+                false => answer.history.origin == self.history.origin,
+            })
     }
 
     /// Returns `None` for a peer that is silent, has no data, or is this member itself.
@@ -189,10 +276,7 @@ impl RecoveredMember {
         let Some(cluster) = &answer.cluster else {
             return Some(format!("{} is being forced", answer.describe()));
         };
-        if self.is_forced
-            && cluster.cluster_id != self.cluster_id
-            && self.members.contains_key(&answer.member_id)
-        {
+        if self.is_forced && self.is_other_recovery(answer) {
             return Some(format!("{} has been forced", answer.describe()));
         }
         // A member that was added but has never started has no name.
@@ -206,8 +290,24 @@ impl RecoveredMember {
             })
         });
         let running = Vec::from_iter(running.map(PeerAnswer::describe));
-        (2 * running.len() > voters.len())
-            .then(|| format!("another one has a quorum in {}", running.join(" and ")))
+        if 2 * running.len() > voters.len() {
+            return Some(format!(
+                "another cluster has a quorum: {}",
+                running.join(" and ")
+            ));
+        }
+        let is_ahead = self.is_forced
+            && cluster.cluster_id == self.cluster_id
+            && self.history.admits(answer.history)
+            && answer
+                .report
+                .is_some_and(|it| it.committed > self.last_entry.index);
+        is_ahead.then(|| {
+            format!(
+                "{} has committed entries that this member lacks",
+                answer.describe()
+            )
+        })
     }
 }
 

@@ -290,9 +290,13 @@ impl PeerServiceInner {
 
     /// Rejects the raft stream that `sender` opens, if that member has another history or is too old.
     fn check_stream(&self, sender: Option<u64>, metadata: &MetadataMap) -> Result<(), Status> {
+        let cluster_id = id_of(CLUSTER_ID_KEY, metadata);
+        if let Some(sender) = sender.filter(|_| cluster_id == Some(self.cluster_id)) {
+            self.histories.note_caller(sender, metadata);
+        }
         self.histories.check_stream(sender, metadata)?;
         // A forced cluster has a new id, and counts its former members as removed.
-        if id_of(CLUSTER_ID_KEY, metadata).is_some_and(|id| id != self.cluster_id)
+        if cluster_id.is_some_and(|id| id != self.cluster_id)
             && sender.is_some_and(|id| self.view.get().state.is_removed(id))
         {
             return Err(Status::failed_precondition(FORCED_WITHOUT_SENDER));

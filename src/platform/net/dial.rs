@@ -15,6 +15,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::Status;
 use tonic::body::Body;
 
+/// Start of the error message for a server that cannot be reached.
+const NO_CONNECTION: &str = "connect to";
+
 /// Connection settings of a [`Channel`](super::Channel).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelOptions {
@@ -58,7 +61,7 @@ pub(super) async fn dial(
     let connect = async {
         let stream = sockets::connect(address, name)
             .await
-            .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
+            .map_err(|error| Status::unavailable(format!("{NO_CONNECTION} {address}: {error}")))?;
         let (io, pings) = IdleTimeoutStream::new(stream, options.keepalive, counts_progress);
         let (io, abort_handle) = AbortableStream::new(RedundantFlushSkippingStream::new(io));
         let sender = match tls {
@@ -77,10 +80,16 @@ pub(super) async fn dial(
     match tokio::time::timeout(options.connect_timeout, connect).await {
         Ok(connected) => connected,
         Err(_) => Err(Status::unavailable(format!(
-            "connect to {address}: no answer in {:?}",
+            "{NO_CONNECTION} {address}: no answer in {:?}",
             options.connect_timeout
         ))),
     }
+}
+
+/// Whether a call has failed with `status` because nothing accepted its connection in time.
+pub(crate) fn is_unreachable(status: &Status) -> bool {
+    let reason = status.message().strip_prefix(super::UNSENT);
+    reason.is_some_and(|reason| reason.starts_with(NO_CONNECTION))
 }
 
 async fn handshake(

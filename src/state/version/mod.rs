@@ -52,6 +52,11 @@ impl Version {
         Version { major, minor }
     }
 
+    /// Whether a cluster can have this version.
+    pub fn is_cluster_version(self) -> bool {
+        (Version::OLDEST..=Version::V0_6).contains(&self) || self == Version::V0_10
+    }
+
     /// Returns the release of this build, which can be higher than [`Version::CURRENT`].
     pub(crate) fn release() -> Version {
         let release = env!("CARGO_PKG_VERSION").parse();
@@ -125,7 +130,15 @@ mod tests {
 
     #[test]
     fn current_version_is_not_the_marker_of_a_restore() {
-        assert!(Version::CURRENT > Version::RESTORED.max(Version::RESTORED_AT_0_10));
+        let versions = [
+            Version::CURRENT,
+            Version::RESTORED,
+            Version::RESTORED_AT_0_10,
+        ];
+        assert_eq!(
+            versions.map(Version::is_cluster_version),
+            [true, false, false]
+        );
     }
 
     #[test]

@@ -34,7 +34,7 @@ fn empty_store_is_not_created_if_the_settings_suggest_an_existing_one() {
     member.wait_until_ready(1);
     assert!(member.terminate().success());
 
-    // The keys of the file, a flag or variable, and a part of the error.
+    // The keys of the file, flags and variables, and a part of the error.
     #[rustfmt::skip]
     let rows = [
         (Some(""), "ETCD_DATA_DIR=old.etcd", "ETCD_DATA_DIR is ignored, and selects the existing store old.etcd"),
@@ -43,20 +43,26 @@ fn empty_store_is_not_created_if_the_settings_suggest_an_existing_one() {
         (Some("data-dir: new\nstore: old.etcd"), "", "is ignored, and selects the existing store old.etcd"),
         (None, "ETCD_STORAGE=old.etcd", "ETCD_STORAGE is ignored, and selects the existing store old.etcd"),
         (Some("name: old\ndata-dir: new"), "", "the default directory old.etcd has a store"),
+        (Some("data-dir: new\netcd: {store: old.etcd}"), "", "is ignored, and selects the existing store old.etcd"),
+        (None, "ETCD_DATA_DIR=old.etcd --data-dir=new", "ETCD_DATA_DIR is ignored, and selects the existing store old.etcd"),
+        (Some("data-dir:"), "", "of conf.yml) is empty"),
         (None, "--data-dir=", "--data-dir is empty"),
         (None, "ETCD_DATA_DIR=", "ETCD_DATA_DIR is empty"),
         (Some("data-dir: ''"), "", "of conf.yml) is empty"),
         (Some("storage-location: /elsewhere"), "", "has the unknown key 'storage-location'"),
         (Some("etcd:\n  data-dir: new"), "", "has the unknown key 'etcd'"),
         (Some("name: old"), "--audit-log=audit.log", "--audit-log would be ignored"),
+        (Some("name: old\naudit_log: a"), "", "did you mean 'audit-log'?"),
+        (None, "ETCD_AUDITLOG=a", "does not set --audit-log"),
     ];
     for (keys, setting, expected) in rows {
         let mut command = command(&directory, member, keys);
-        match setting.split_once('=') {
-            Some((name, value)) if name.starts_with("ETCD_") => command.env(name, value),
-            Some(_) => command.arg(setting),
-            None => &mut command,
-        };
+        for word in setting.split_whitespace() {
+            match word.split_once('=') {
+                Some((name, value)) if name.starts_with("ETCD_") => command.env(name, value),
+                _ => command.arg(word),
+            };
+        }
         let output = run_to_exit(command);
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(

@@ -129,7 +129,7 @@ fn member_older_than_cluster_version_can_neither_join_nor_restart() {
 
 #[test]
 fn emulated_version_flag_rejects_an_unknown_version() {
-    for version in ["0.0", "9.9", "new"] {
+    for version in ["0.0", "0.7", "0.9", "9.9", "new"] {
         let mut command = crate::harness::gatehouse();
         command.arg(format!("--emulated-version={version}"));
         let output = crate::harness::run_to_exit(command);

@@ -149,6 +149,36 @@ fn restored_directory_keeps_earlier_releases_out_until_it_has_run() {
 /// The test file `testdata/gatehouse-6.backup` was written by an earlier Gatehouse version. That version used a backup
 /// format of its own instead of etcd's snapshot format.
 #[test]
+fn any_majority_that_is_restored_without_a_jump_elects_a_leader() {
+    let source = GatehouseCluster::start(1, &[]);
+    let backup = source.directory().join("backup.db");
+    let save = format!("snapshot save {}", backup.display());
+    assert_eq!(
+        EtcdctlRunner::anonymous(&source.addresses())
+            .run(&save)
+            .code,
+        0
+    );
+    let mut cluster = GatehouseCluster::prepare(3, &[]);
+    for member in &cluster.members {
+        let mut restore = restore_command(member, &backup);
+        restore.arg("--bump-revision=0");
+        assert!(run_to_exit(restore).status.success());
+    }
+    let [lost, second, late] = &mut cluster.members[..] else {
+        unreachable!("the cluster has three members")
+    };
+    lost.start();
+    second.start();
+    second.wait_until_ready(1);
+    lost.kill();
+    second.kill();
+    second.start();
+    late.start();
+    late.wait_until_ready(1);
+}
+
+#[test]
 fn backup_in_legacy_format_is_restored() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata");
     let stored = directory.join("gatehouse-6.backup");

@@ -88,12 +88,7 @@ fn serving_majority_prevents_a_forced_cluster_and_outlasts_one_that_ignores_it()
     assert!(forced.terminate().success());
     let majority = EtcdctlRunner::anonymous(&first.address());
     majority.run("put foo missed").assert_stdout("OK\n");
-    let mut command = forced.command();
-    command.arg(FORCE);
-    assert_failed(
-        &run_to_exit(command),
-        "another one has a quorum in the peer at",
-    );
+    assert_force_is_refused(forced, "another cluster has a quorum: the peer at");
 
     forced.flags.push("--ignore-running-peers".to_owned());
     force(forced, 2);
@@ -105,6 +100,74 @@ fn serving_majority_prevents_a_forced_cluster_and_outlasts_one_that_ignores_it()
     second.start();
     second.wait_until_ready(2);
     majority.run("get foo").assert_stdout("foo\nmissed\n");
+}
+
+#[track_caller]
+fn assert_force_is_refused(member: &GatehouseMember, reason: &str) {
+    let mut command = member.command();
+    command.arg(FORCE);
+    assert_failed(&run_to_exit(command), reason);
+}
+
+#[test]
+fn member_is_not_forced_beside_a_newer_or_forced_one_even_once_that_has_stopped() {
+    let mut cluster = GatehouseCluster::start(3, &[]);
+    let [stale, newer, lost] = &mut cluster.members[..] else {
+        unreachable!("the cluster has three members")
+    };
+    assert!(stale.terminate().success());
+    let etcdctl = EtcdctlRunner::anonymous(&newer.address());
+    etcdctl.run("put foo missed").assert_stdout("OK\n");
+    lost.kill();
+    assert_force_is_refused(stale, "has committed entries that this member lacks");
+    newer.kill();
+    force(newer, 2);
+    assert_force_is_refused(stale, "has been forced");
+    newer.kill();
+    assert_force_is_refused(stale, "an earlier start has met a peer");
+    stale.flags.push("--ignore-running-peers".to_owned());
+    force(stale, 2);
+}
+
+#[test]
+fn member_is_not_forced_beside_peers_that_it_cannot_ask_for_lack_of_tls() {
+    let mut cluster =
+        GatehouseCluster::start_tls(3, &["--auto-tls".into(), "--peer-auto-tls".into()]);
+    let member = &mut cluster.members[0];
+    assert!(member.terminate().success());
+    (member.client_scheme, member.peer_scheme) = ("http", "http");
+    member.flags.clear();
+    assert_force_is_refused(member, "runs, but cannot be asked");
+}
+
+#[test]
+fn founder_that_has_lost_its_data_gives_way_to_the_members_that_it_has_added() {
+    let mut cluster = GatehouseCluster::prepare(3, &[]);
+    for count in 1..=3 {
+        let entries = Vec::from_iter(cluster.members[..count].iter().map(cluster_entry));
+        let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
+        let member = &mut cluster.members[count - 1];
+        let state = if count == 1 { "new" } else { "existing" };
+        member.set_initial_cluster(state, &entries.join(","));
+        if count > 1 {
+            let add = format!(
+                "member add {} --peer-urls={}",
+                member.name(),
+                member.peer_url()
+            );
+            eventually("the addition", || {
+                etcdctl.run(&add).stdout.contains("added").then_some(())
+            });
+        }
+        member.start();
+        member.wait_until_ready(1);
+    }
+    let founder = &mut cluster.members[0];
+    assert!(founder.terminate().success());
+    std::fs::remove_dir_all(&founder.data_dir).unwrap();
+    founder.start();
+    assert_eq!(founder.wait_for_exit().code(), Some(1));
+    assert!(founder.log().contains("belongs to another history"));
 }
 
 #[test]

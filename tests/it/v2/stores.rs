@@ -1,7 +1,10 @@
 //! Tests of how v2 data is stored: across restarts with and without `--enable-v2`, and under the quota.
 
 use crate::client::{GrpcTestClient, block_on};
-use crate::harness::GatehouseCluster;
+use crate::etcdctl::EtcdctlRunner;
+use crate::harness::{GatehouseCluster, run_to_exit};
+use crate::migration::etcd_migration::restore_etcd;
+use crate::storage::backup::restore_command;
 use crate::transport::http::client::http_request;
 use crate::v2::server_pair::FORM;
 
@@ -35,6 +38,34 @@ fn v2_data_survives_restart_with_v2_api_disabled() {
     assert_eq!(get(&cluster, "a"), 404);
     restart_with(&mut cluster, "--enable-v2=true");
     assert_eq!(get(&cluster, "a"), 200);
+}
+
+#[test]
+fn v2_data_of_a_backup_does_not_return_from_a_snapshot_of_etcd() {
+    let source = GatehouseCluster::start(1, &["--enable-v2"]);
+    assert_eq!(
+        http_request(&source.addresses(), "PUT /v2/keys/a", &[], "").status,
+        201
+    );
+    let save = |address: &str, name: &str| {
+        let file = source.directory().join(name);
+        let command = format!("snapshot save {}", file.display());
+        assert_eq!(EtcdctlRunner::anonymous(address).run(&command).code, 0);
+        file
+    };
+    let backup = save(&source.addresses(), "gatehouse.db");
+    let etcd = restore_etcd(&backup);
+    EtcdctlRunner::anonymous(&etcd.address())
+        .run("put foo bar")
+        .assert_stdout("OK\n");
+    for (file, status) in [(backup, 200), (save(&etcd.address(), "etcd.db"), 404)] {
+        let mut restored = GatehouseCluster::prepare(1, &["--enable-v2"]);
+        let member = &mut restored.members[0];
+        assert!(run_to_exit(restore_command(member, &file)).status.success());
+        member.start();
+        member.wait_until_ready(1);
+        assert_eq!(get(&restored, "a"), status);
+    }
 }
 
 #[test]

@@ -91,13 +91,21 @@ impl EtcdBuckets {
         let parse =
             |version: Option<&Bytes>| version.map(|text| EtcdRelease::parse(text)).transpose();
         let storage_version = parse(meta.get("storageVersion"))?;
+        let release = parse(cluster.get("clusterVersion"))?;
+        // Only etcd records its version. It carries the v2 bucket of a backup along without using it, so that is outdated.
+        let v2 = take(V2_BUCKET)?;
+        let has_outdated_v2 = release.is_some() && !v2.0.is_empty();
         Ok(EtcdBuckets {
-            release: parse(cluster.get("clusterVersion"))?,
+            release,
             // etcd 3.6 has no v2 API, and is the first release to write `storageVersion`.
-            may_have_v2: storage_version.is_none() && own.0.is_empty(),
+            may_have_v2: storage_version.is_none() && own.0.is_empty() || has_outdated_v2,
             meta,
             own,
-            v2: take(V2_BUCKET)?,
+            v2: if has_outdated_v2 {
+                InMemoryBoltBucket::default()
+            } else {
+                v2
+            },
             auth: take("auth")?,
             users: take("authUsers")?,
             roles: take("authRoles")?,
