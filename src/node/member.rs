@@ -152,13 +152,8 @@ impl RunningMember {
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
-        let OpenedStore {
-            options,
-            disk,
-            storage,
-            loaded,
-            commits,
-        } = prepare_store(store, &mut config, tls, &clock, &*observer, &audit).await?;
+        let store = prepare_store(store, &mut config, tls, &clock, &*observer, &audit).await?;
+        let (options, storage, loaded) = (store.options, store.storage, store.loaded);
         let own = options.version_config.version;
         let (id, applied) = (config.member_id, loaded.image.meta.applied_index);
         observer.observe(ObservedEvent::Started { id, applied });
@@ -181,8 +176,8 @@ impl RunningMember {
         audit.started(&config.name, id, config.cluster_id, &state.meta());
         let applier = LogEntryApplier {
             storage,
-            disk,
-            commits,
+            disk: store.disk,
+            commits: store.commits,
             state,
             version: own,
             digests: Arc::clone(&common.digests),
