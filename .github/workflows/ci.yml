@@ -28,7 +28,10 @@ jobs:
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
-      - uses: actions/setup-python@v6
+      - uses: ./.github/actions/python
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: actions/setup-go@v7
         with:
           go-version: "1.27"

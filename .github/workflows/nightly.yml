@@ -102,7 +102,8 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-python@v6
+      # Also installs micromamba.
+      - uses: ./.github/actions/python
       - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
@@ -117,13 +118,9 @@ jobs:
         with:
           maven-version: 3.10.3
       - uses: actions/setup-node@v7
-        if: matrix.job == 'clients'
+        if: matrix.job == 'clients' || matrix.job == 'linters'
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v3
-        if: matrix.job == 'kubernetes' || matrix.job == 'auth-delays'
-        with:
-          init-shell: none
       - uses: Swatinem/rust-cache@v2
         with:
           # One cache for each job would exceed the repository's quota. This job builds both the release and the
