@@ -345,6 +345,10 @@ impl PeerServiceInner {
         else {
             return Ok(());
         };
+        // An upgrade would not help a removed member.
+        if id_of(MEMBER_ID_KEY, metadata).is_some_and(|id| state.is_removed(id)) {
+            return Err(Status::failed_precondition(SENDER_REMOVED_MESSAGE));
+        }
         attach_id(CLUSTER_ID_KEY, self.cluster_id, rejection.metadata_mut());
         Err(rejection)
     }
