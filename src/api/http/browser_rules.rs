@@ -26,11 +26,22 @@ const CORS_HEADERS: [(HeaderName, &str); 2] = [
 pub(crate) struct BrowserAccessRules {
     /// Origins whose pages may send requests (`--cors`).
     pub(crate) origins: Vec<String>,
-    /// Host names that requests without TLS may use (`--host-whitelist`). An empty list allows all.
+    /// Host names that requests without TLS may use (`--host-whitelist`). An empty list allows all to a client
+    /// that is not a browser.
     pub(crate) hosts: Vec<String>,
 }
 
 impl BrowserAccessRules {
+    /// Whether a request without TLS may use its host name. A site can point its own name at the member (DNS rebinding), and
+    /// the GET of its page then has no `Origin`.
+    fn admits_host(&self, headers: &HeaderMap, uri: &Uri) -> bool {
+        let host = host(authority(headers, uri));
+        if !self.hosts.is_empty() {
+            return allows(&self.hosts, host);
+        }
+        is_fixed(host) || headers.contains_key(header::ORIGIN) || !is_from_browser(headers)
+    }
+
     /// Whether a request may be served as far as its `Origin` goes. Leaving out the CORS headers would not be enough: a
     /// browser opens a WebSocket or sends a simple POST without asking first.
     pub(crate) fn admits_origin(&self, headers: &HeaderMap, uri: &Uri) -> bool {
@@ -56,7 +67,7 @@ pub(super) async fn enforce_browser_rules(
     next: Next,
 ) -> Response {
     let (headers, uri) = (request.headers(), request.uri());
-    if !secure && !rules.hosts.is_empty() && !allows(&rules.hosts, host(authority(headers, uri))) {
+    if !secure && !rules.admits_host(headers, uri) {
         let text = "The requested host name is not in --host-whitelist. Add it there or use TLS. Host names are checked \
          because any web page could otherwise reach this member through a browser (CVE-2018-5702).\n";
         return plain(StatusCode::MISDIRECTED_REQUEST, text);
@@ -84,9 +95,20 @@ pub(super) async fn enforce_browser_rules(
 /// serves no pages, so no page has that origin. Other host names do not count, because a site can point its own name at the
 /// member (DNS rebinding).
 fn is_own_address(origin: &str, authority: &str) -> bool {
-    let host = host(authority).trim_matches(['[', ']']);
-    origin.split_once("://").is_some_and(|it| it.1 == authority)
-        && (host == "localhost" || host.parse::<IpAddr>().is_ok())
+    origin.split_once("://").is_some_and(|it| it.1 == authority) && is_fixed(host(authority))
+}
+
+/// Whether no site can change the address that `host` stands for.
+fn is_fixed(host: &str) -> bool {
+    host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+}
+
+/// Whether a request comes from a browser that has not used TLS. A page can change its `User-Agent`, but cannot remove
+/// `Accept-Language`. Node.js sends that header too, but with `Sec-Fetch-Mode`, which a browser sends only over TLS or to the
+/// local machine, and which a page cannot set.
+fn is_from_browser(headers: &HeaderMap) -> bool {
+    (headers.contains_key(header::ACCEPT_LANGUAGE) || headers.contains_key(header::REFERER))
+        && !headers.contains_key("sec-fetch-mode")
 }
 
 fn allows(list: &[String], value: &str) -> bool {

@@ -52,13 +52,13 @@ pub(crate) struct HttpArgs {
     #[arg(long, env = "ETCD_CORS", value_name = "ORIGINS", value_delimiter = ',')]
     cors: Vec<String>,
 
-    /// Host names that HTTP requests without TLS may use, comma-separated; `*` for all.
+    /// Host names that HTTP requests without TLS may use, comma-separated; `*` for all [default: all, but a
+    /// browser must use an IP address or `localhost`].
     #[arg(
         long,
         env = "ETCD_HOST_WHITELIST",
         value_name = "HOSTS",
-        value_delimiter = ',',
-        default_value = "*"
+        value_delimiter = ','
     )]
     host_whitelist: Vec<String>,
 }

@@ -180,6 +180,27 @@ fn cors_and_host_whitelist_flags_are_enforced() {
 }
 
 #[test]
+fn by_default_only_a_browser_is_limited_to_addresses_that_no_site_can_rebind() {
+    let statuses = |flags: &[&str]| {
+        let cluster = GatehouseCluster::start_in_memory(flags);
+        let requests = [
+            "a.example:1\r\nAccept-Language: en",
+            "a.example:1\r\nReferer: http://a.example:1/",
+            "a.example:1\r\nAccept-Language: *\r\nSec-Fetch-Mode: cors",
+            "a.example:1\r\nUser-Agent: Mozilla/5.0 PowerShell/7",
+            "localhost:1\r\nAccept-Language: en",
+            "[::1]:1\r\nAccept-Language: en",
+        ];
+        requests.map(|rest| {
+            let request = format!("GET /version HTTP/1.0\r\nHost: {rest}\r\n\r\n");
+            HttpResponse::parse(&send_raw(&cluster.addresses(), request.as_bytes())).status
+        })
+    };
+    assert_eq!(statuses(&[]), [421, 421, 200, 200, 200, 200]);
+    assert_eq!(statuses(&["--host-whitelist=*"]), [200; 6]);
+}
+
+#[test]
 fn by_default_no_web_page_can_send_a_request() {
     let put = |flags: &[&str], origins: &[&str]| {
         let cluster = GatehouseCluster::start_in_memory(flags);
