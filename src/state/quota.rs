@@ -100,7 +100,12 @@ impl Op {
             }),
             Op::V2(command) => match &command.op {
                 v2::Op::Write(write) => Growth::of_v2(write),
-                v2::Op::Expire(_) | v2::Op::Change(_) | v2::Op::Store(_) => None,
+                op => Some(Growth {
+                    bytes: op.auth_bytes_max(),
+                    is_v2: true,
+                    ..Growth::default()
+                })
+                .filter(|growth| growth.bytes > 0),
             },
             _ => None,
         }
@@ -126,7 +131,7 @@ impl State {
         growth.map_or(0, |growth| growth.bytes) - op.added_bytes()
     }
 
-    /// Whether leases and v2 keys count towards the quota.
+    /// Whether leases and v2 data count towards the quota.
     pub(crate) fn counts_all_data(&self) -> bool {
         self.version >= Version::V0_6
     }
@@ -134,7 +139,7 @@ impl State {
     /// Returns the space that counts towards the quota beside the versions of keys.
     pub(crate) fn other_quota_bytes(&self) -> usize {
         match self.counts_all_data() {
-            true => self.kv.leases.count() * LEASE_BYTES + self.v2().key_bytes(),
+            true => self.kv.leases.count() * LEASE_BYTES + self.v2().quota_bytes(),
             false => 0,
         }
     }

@@ -171,7 +171,7 @@ impl AlarmSequence {
         expect_errors(result, &errors).map(drop)
     }
 
-    /// `docs/running.md`: "Each lease, v2 key or v2 directory adds 128 bytes."
+    /// `docs/running.md`: "Each lease adds 128 bytes".
     async fn grant_first_lease(&mut self, cluster: &mut SequenceCluster) -> Checked {
         cluster.step("grant a lease, and revoke it");
         let grant = pb::LeaseGrantRequest { ttl: 600, id: 1 };

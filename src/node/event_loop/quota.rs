@@ -3,7 +3,7 @@
 use super::EventLoop;
 use super::pending_growth::PendingEntry;
 use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
-use crate::state::Growth;
+use crate::state::{Growth, Op};
 use crate::wire::entry::decode;
 use bytes::Bytes;
 
@@ -46,6 +46,9 @@ impl EventLoop {
         };
         let free = self.quota_bytes.saturating_sub(self.quota_used_bytes());
         let (needed, pending) = (growth.bytes as u64 + copied, self.deferred.growth.bytes());
+        if growth.is_v2 && needed >= free && self.adds_no_v2_data(entry) {
+            return None;
+        }
         if needed >= free && !self.is_sweeping() && meta.applied_term == term {
             return Some(ProposalAppendOutcome::Rejected(ProposalRejection::NoSpace));
         }
@@ -63,6 +66,13 @@ impl EventLoop {
             len: entry.len() as u64,
         });
         None
+    }
+
+    /// Whether `entry` fits into the space of the v2 data that it replaces. If an earlier entry deletes that data, this one takes
+    /// no more than was freed.
+    fn adds_no_v2_data(&self, entry: &Bytes) -> bool {
+        let command = decode(entry).expect("a proposed log entry can always be decoded");
+        matches!(&command.op, Op::V2(it) if self.applier.state.v2().has_room_for(&it.op))
     }
 
     /// Returns the size of the values that `entry` would copy now, and whether its caller is permitted now.

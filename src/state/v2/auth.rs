@@ -18,6 +18,8 @@ pub(super) struct V2AuthStore {
     pub(super) enabled: bool,
     pub(super) users: OrdMap<UserName, User>,
     pub(super) roles: OrdMap<RoleName, Role>,
+    /// Size that the users and roles count towards the quota.
+    pub(super) bytes: usize,
 }
 
 /// A planned change to the users, roles or auth status of etcd's v2 API. The change has been validated, but not applied

@@ -14,6 +14,7 @@ mod fingerprint;
 mod history;
 mod listing;
 mod path;
+mod quota;
 mod record;
 mod store;
 mod tree;
@@ -61,11 +62,6 @@ pub enum V2Response {
 }
 
 impl V2State {
-    /// Returns the size that the keys and directories count towards the quota.
-    pub(in crate::state) fn key_bytes(&self) -> usize {
-        self.tree.bytes
-    }
-
     /// Builds the v2 state from its stored form.
     pub(in crate::state) fn restore(image: PersistedV2StateRecords) -> V2State {
         let PersistedV2StateRecords {
@@ -75,11 +71,19 @@ impl V2State {
             roles,
             events,
         } = image;
+        let user_bytes = users
+            .iter()
+            .map(|(name, user)| quota::user_bytes(name, user.roles.as_ref()));
+        let role_bytes = roles
+            .iter()
+            .map(|(name, role)| quota::role_bytes(name, role));
+        let bytes = user_bytes.chain(role_bytes).sum();
         V2State {
             meta,
             tree: V2KeyTree::restore(nodes),
             auth: V2AuthStore {
                 enabled: meta.auth_enabled,
+                bytes,
                 users: users.into_iter().collect(),
                 roles: roles.into_iter().collect(),
             },

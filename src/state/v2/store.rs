@@ -28,6 +28,7 @@ impl V2State {
             .try_for_each(|write| self.check_auth_write(write))?;
         for write in writes {
             self.meta.index += 1;
+            self.auth.bytes = self.auth.bytes + write.quota_bytes() - self.replaced_bytes(&write);
             match write {
                 V2AuthStoreWrite::Enabled(enabled) => {
                     self.auth.enabled = enabled;

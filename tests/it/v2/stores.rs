@@ -7,6 +7,7 @@ use crate::migration::etcd_migration::restore_etcd;
 use crate::storage::backup::restore_command;
 use crate::transport::http::client::http_request;
 use crate::v2::server_pair::FORM;
+use serde_json::json;
 
 fn get(cluster: &GatehouseCluster, key: &str) -> u16 {
     let request_line = format!("GET /v2/keys/{key}");
@@ -85,4 +86,52 @@ fn v2_keys_share_the_quota_with_v3_keys() {
     assert_eq!(send("PUT /v2/keys/a", "refresh=true&ttl=600"), 200);
     assert_eq!(send("DELETE /v2/keys/b", ""), 200);
     assert_eq!(put("c"), 201);
+}
+
+#[test]
+fn full_quota_stops_only_the_v2_changes_that_add_data() {
+    for mode in ["--v2-auth=apply", "--v2-auth=receiver"] {
+        let flags = [
+            "--enable-v2",
+            "--quota-backend-bytes=200000",
+            "--bcrypt-cost=4",
+            mode,
+        ];
+        let mut cluster = GatehouseCluster::start(1, &flags);
+        let address = cluster.addresses();
+        let put = |path: &str, body: &str| {
+            http_request(&address, &format!("PUT /v2/{path}"), &[FORM], body).status
+        };
+        let role = |name: &str, field: &str, pattern: &str| {
+            let body = json!({ "role": name, field: { "kv": { "read": [pattern] } } });
+            put(&format!("auth/roles/{name}"), &body.to_string())
+        };
+        let user = |name: &str, password: &str| {
+            let body = json!({ "user": name, "password": password });
+            put(&format!("auth/users/{name}"), &body.to_string())
+        };
+        assert_eq!([put("keys/lock", "value=n1"), user("u", "1")], [201; 2]);
+        let large = "x".repeat(90_000);
+        let created = ["a", "b", "c"].map(|name| role(name, "permissions", &large));
+        assert_eq!(created, [201, 201, 500], "{mode}");
+
+        let member = &mut cluster.members[0];
+        member.kill();
+        member.flags.push("--quota-backend-bytes=100000".to_owned());
+        member.start();
+        member.wait_until_ready(2);
+        let adding = [
+            put("keys/lock", "value=longer"),
+            user("v", "1"),
+            role("a", "grant", "/k"),
+        ];
+        assert_eq!(adding, [500; 3], "{mode}");
+        let keeping = [
+            put("keys/lock?prevValue=n1", "value=n2&ttl=300"),
+            user("u", "2"),
+            role("a", "revoke", &large),
+        ];
+        assert_eq!(keeping, [200; 3], "{mode}");
+        assert_eq!(user("v", "1"), 201);
+    }
 }

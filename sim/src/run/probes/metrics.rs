@@ -6,6 +6,7 @@
 use super::liveness::LivenessCheckTimeouts;
 use crate::run::context::RunContext;
 use gatehouse::config::Version;
+use gatehouse::state::v2::PersistedV2StateRecords;
 use gatehouse_judge::record::{Event, HealthProbe, HistoryEventKind, Op, Outcome, Reply};
 use gatehouse_plans::calls::fetch_metrics;
 use gatehouse_plans::environment::ClientEnvironment as _;
@@ -113,6 +114,21 @@ fn documented_names() -> impl Iterator<Item = &'static str> {
     names.filter(|name| !OPTIONAL.iter().any(|prefix| name.starts_with(prefix)))
 }
 
+/// `docs/running.md`: a key, directory, user or role counts 128 bytes beside its text, and an item in its lists 32.
+fn v2_quota_bytes(v2: &PersistedV2StateRecords) -> usize {
+    let nodes = v2.nodes.iter();
+    let nodes = nodes.map(|(path, node)| path.as_bytes().len() + node.value().len());
+    let users = v2.users.iter().map(|(name, user)| {
+        let roles = user.roles.iter().flatten();
+        name.as_str().len() + roles.map(|it| 32 + it.as_str().len()).sum::<usize>()
+    });
+    let roles = v2.roles.iter().map(|(name, role)| {
+        let patterns = role.read.iter().chain(&role.write).flatten();
+        name.as_str().len() + patterns.map(|it| 32 + it.len()).sum::<usize>()
+    });
+    nodes.chain(users).chain(roles).map(|it| 128 + it).sum()
+}
+
 /// Returns the values that follow from the current state of `member`.
 fn expected_gauges(context: &RunContext, member: u64) -> ExpectedValues {
     let is_leader = context.recorder.leader() == Some(member);
@@ -139,13 +155,7 @@ fn expected_gauges(context: &RunContext, member: u64) -> ExpectedValues {
     let bytes: usize = versions
         .map(|record| record.key.len() + record.value.len())
         .sum();
-    // `docs/running.md`: a lease, a v2 key and a v2 directory each count 128 bytes more.
-    let v2 = records
-        .v2
-        .nodes
-        .iter()
-        .map(|(path, node)| 128 + path.as_bytes().len() + node.value().len());
-    let others = 128 * records.leases.len() + v2.sum::<usize>();
+    let others = 128 * records.leases.len() + v2_quota_bytes(&records.v2);
     let bytes = bytes
         + if state.version() >= Version::V0_6 {
             others
