@@ -159,7 +159,7 @@ fn advice(verdict: AccessVerdict) -> Option<String> {
             );
         }
         AccessVerdict::Unconfirmed(revision @ AuthRevision::Known(_)) => (
-            "the destination was not restored from a backup with the source's current users and roles",
+            "the source's users or roles have changed since the backup, or the destination was not restored from one",
             revision,
         ),
         AccessVerdict::Unconfirmed(revision @ AuthRevision::Unknown) => (
