@@ -29,6 +29,21 @@
           <artifactId>maven-dependency-plugin</artifactId>
           <version>3.11.0</version>
         </plugin>
+        <plugin>
+          <groupId>org.apache.maven.plugins</groupId>
+          <artifactId>maven-enforcer-plugin</artifactId>
+          <version>3.8.0</version>
+          <configuration>
+            <rules>
+              <requireJavaVersion>
+                <version>25</version>
+              </requireJavaVersion>
+              <requireMavenVersion>
+                <version>3.10</version>
+              </requireMavenVersion>
+            </rules>
+          </configuration>
+        </plugin>
       </plugins>
     </pluginManagement>
   </build>
