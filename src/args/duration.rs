@@ -1,5 +1,7 @@
 //! Parses durations in etcd's (Go's) syntax, such as `1h30m`, `1.5h` and `300ms`.
 
+use jiff::SpanRelativeTo;
+use jiff::fmt::friendly::SpanParser;
 use std::time::Duration;
 
 /// The units that a duration may use, each with its length in nanoseconds. The parser picks the first unit that matches
@@ -25,9 +27,9 @@ const DECIMALS_MAX: usize = 13;
 /// Returns a message that explains the problem if `text` is not a duration, or if the duration is too long.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let parse_long_form = || {
-        humantime::parse_duration(text)
-            .map(|time| time.as_nanos())
-            .ok()
+        let span = SpanParser::new().parse_span(text).ok()?;
+        let time = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+        u128::try_from(time.as_nanos()).ok()
     };
     let nanos = parse_go_duration(text)
         .or_else(parse_long_form)
@@ -113,7 +115,7 @@ mod tests {
             ("1..5s", form),
             ("-1s", form),
             ("soon", form),
-            ("300y", "is too long"),
+            ("200000days", "is too long"),
             ("9999999h", "is too long"),
             ("99999999999999999999999999999999999999999999h", form),
         ] {

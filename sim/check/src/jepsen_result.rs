@@ -1,13 +1,13 @@
 //! The result of checking a Jepsen history, in the parts that the terminal and the page show.
 
 use crate::delay_text;
+use crate::duration::format_duration;
 use crate::jepsen::{AuthReport, AuthViolation, JepsenHistory};
 use crate::output::{print_explanation, print_wrapped};
 use gatehouse_judge::abbreviate::abbreviated;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::Verdict;
-use humantime::format_duration;
 use std::io::{self, Write};
 
 pub(crate) struct JepsenResult {

@@ -11,6 +11,7 @@ pub mod closed_stdout;
 mod delay_plot;
 mod delay_text;
 pub mod delays;
+pub mod duration;
 mod error;
 mod exit_status;
 pub mod file_error;

@@ -1,8 +1,8 @@
 //! Command-line options that `gatehouse-check` and `gatehouse-sim` share.
 
+use crate::duration::{format_duration, parse_duration};
 use crate::jepsen::{CheckOptions, DataModel, TimeUnit};
 use clap::ValueEnum;
-use humantime::format_duration;
 use std::time::Duration;
 
 /// Option for the output format.
@@ -36,13 +36,13 @@ pub struct JepsenOptions {
     #[arg(long, value_name = "BOUND", num_args = 0..=1, require_equals = true, default_missing_value = UNBOUNDED, value_parser = parse_bound)]
     pub(crate) allow_stale: Option<Duration>,
     /// Checks only that each decision of the model auth is at most BOUND out of date, such as a cache's lifetime of 10s
-    #[arg(long, value_name = "BOUND", value_parser = humantime::parse_duration, conflicts_with = "allow_stale")]
+    #[arg(long, value_name = "BOUND", value_parser = parse_duration, conflicts_with = "allow_stale")]
     max_staleness: Option<Duration>,
     /// Reads all files as one history of the model auth, in the order of their times
     #[arg(long)]
     pub(crate) merge: bool,
     /// Largest difference between the clocks that recorded the history, such as 5ms [default: 0s]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     clock_tolerance: Option<Duration>,
     /// Unit of numeric times, by default detected: s, ms, us, ns
     #[arg(long, value_name = "UNIT", value_parser = parse_time_unit)]
@@ -104,10 +104,10 @@ impl JepsenOptions {
 
 const UNBOUNDED: &str = "unbounded";
 
-fn parse_bound(text: &str) -> Result<Duration, humantime::DurationError> {
+fn parse_bound(text: &str) -> Result<Duration, &'static str> {
     match text {
         UNBOUNDED => Ok(Duration::MAX),
-        _ => humantime::parse_duration(text),
+        _ => parse_duration(text),
     }
 }
 

@@ -6,6 +6,7 @@ use crate::cli::options::{
 };
 use crate::cli::seed_args::{SeedArgs, SeedShard, parse_shard};
 use clap::{Parser, Subcommand};
+use gatehouse_check::duration::parse_duration;
 use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::run_name::SimulationRunId;
 use std::path::PathBuf;
@@ -422,9 +423,9 @@ fn parse_minutes(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
 
-fn parse_virtual_time(text: &str) -> Result<Duration, humantime::DurationError> {
+fn parse_virtual_time(text: &str) -> Result<Duration, &'static str> {
     // Histories truncate times to microseconds, so the time includes the whole of its last microsecond.
-    Ok(humantime::parse_duration(text)?.saturating_add(Duration::from_nanos(999)))
+    Ok(parse_duration(text)?.saturating_add(Duration::from_nanos(999)))
 }
 
 #[cfg(test)]

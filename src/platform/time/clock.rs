@@ -7,8 +7,11 @@ use super::SimClock;
 
 /// Formats `nanos`, a time in nanoseconds since the Unix epoch, as RFC 3339.
 pub fn rfc3339(nanos: i64) -> String {
-    let since = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
-    humantime::format_rfc3339_nanos(SystemTime::UNIX_EPOCH + since).to_string()
+    let time = jiff::Timestamp::from_nanosecond(nanos.max(0).into());
+    format!(
+        "{:.9}",
+        time.expect("64 bits of nanoseconds end before the year 9999")
+    )
 }
 
 /// The clock of one member, created when the member starts. Clones show the same time.

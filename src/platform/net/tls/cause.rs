@@ -1,11 +1,12 @@
 //! Explains in plain words why a certificate was rejected or a handshake failed.
 
 use super::x509::{RSA_BITS_MIN, Rejection};
+use jiff::Timestamp;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// Maximum number of characters of a certificate's host name or common name that an error message quotes.
 const NAME_CHARS_MAX: usize = 100;
@@ -199,6 +200,7 @@ fn explain_alert(alert: AlertDescription) -> String {
     format!("the other side {text} (TLS alert {alert:?})")
 }
 
-fn date(unix_seconds: u64) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(unix_seconds))
+fn date(unix_seconds: u64) -> Timestamp {
+    let seconds = i64::try_from(unix_seconds).unwrap_or(i64::MAX);
+    Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
 }
