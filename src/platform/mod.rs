@@ -93,7 +93,7 @@ pub(crate) use memory::{drop_in_background, release_memory};
 pub(crate) use net::{
     CallTimeout, ClientAddress, ConnectionId, ConnectionLimit, ExtraCall, NamelessCertificate,
 };
-pub(crate) use net::{WarningRateLimiter, bind_unix, is_unreachable};
+pub(crate) use net::{WarningRateLimiter, bind_unix, has_failed_after_connecting};
 pub(crate) use p521_key::parse_p521_key;
 #[cfg(simulated)]
 pub(crate) use random_streams::{election_timeout, simulate_wake_up};

@@ -14,7 +14,7 @@ use crate::node::metadata::{MEMBER_ID_KEY, attach_id, id_of};
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::node::recovery::{ENTRY_BATCH_BYTES_MAX, is_forced_now};
 use crate::pb::gatehousepb::MembersResponse;
-use crate::platform::{ClientTls, address_in, blocking, is_unreachable, random_u64};
+use crate::platform::{ClientTls, address_in, blocking, has_failed_after_connecting, random_u64};
 use crate::state::{ClusterHistory, HistoryId, MemberOp, MemberRecord, MemberRole, Op, Version};
 use crate::storage::{LoadedStore, Storage};
 use crate::wire::member_record_to_pb;
@@ -23,7 +23,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use tonic::metadata::MetadataMap;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 /// gRPC metadata key for a random number by which a member recognises its own answer. Its data may name its new address.
 const NONCE_KEY: &str = "gatehouse-nonce";
@@ -166,8 +166,7 @@ impl RecoveredMember {
                 self.peers.iter().zip(&responses).zip(&mut is_rejecting)
             {
                 let failure = response.as_ref().err();
-                *rejects &=
-                    failure.is_some_and(|it| it.code() == Code::Unavailable && !is_unreachable(it));
+                *rejects &= failure.is_some_and(has_failed_after_connecting);
                 failures.extend(failure.map(|it| (peer, it.message().to_owned(), *rejects)));
             }
             let answers = self.peers.iter().zip(responses);

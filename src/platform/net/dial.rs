@@ -3,6 +3,7 @@
 use super::abortable_stream::{AbortHandle, AbortableStream};
 use super::idle_timeout::IdleTimeoutStream;
 use super::sockets;
+use super::unsent_status::UNSENT;
 use super::{
     ClientTls, HyperExecutor, HyperTimer, Keepalive, MAX_CONCURRENT_STREAMS,
     RedundantFlushSkippingStream,
@@ -12,8 +13,8 @@ use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tonic::Status;
 use tonic::body::Body;
+use tonic::{Code, Status};
 
 /// Start of the error message for a server that cannot be reached.
 const NO_CONNECTION: &str = "connect to";
@@ -86,10 +87,10 @@ pub(super) async fn dial(
     }
 }
 
-/// Whether a call has failed with `status` because nothing accepted its connection in time.
-pub(crate) fn is_unreachable(status: &Status) -> bool {
-    let reason = status.message().strip_prefix(super::UNSENT);
-    reason.is_some_and(|reason| reason.starts_with(NO_CONNECTION))
+/// Whether the server has accepted the connection of a call that has then failed with `status`, other than by its deadline.
+pub(crate) fn has_failed_after_connecting(status: &Status) -> bool {
+    let reason = status.message().strip_prefix(UNSENT);
+    status.code() == Code::Unavailable && !reason.is_some_and(|it| it.starts_with(NO_CONNECTION))
 }
 
 async fn handshake(

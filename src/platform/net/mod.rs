@@ -28,7 +28,7 @@ pub(crate) use connection_limit::ConnectionLimit;
 pub(crate) use deadline::CallTimeout;
 pub use deadline::{grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
-pub(crate) use dial::is_unreachable;
+pub(crate) use dial::has_failed_after_connecting;
 pub(crate) use extra_call::ExtraCall;
 pub use extra_call::MAX_CONCURRENT_STREAMS;
 pub use io::RedundantFlushSkippingStream;

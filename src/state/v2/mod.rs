@@ -71,24 +71,19 @@ impl V2State {
             roles,
             events,
         } = image;
-        let user_bytes = users
-            .iter()
-            .map(|(name, user)| quota::user_bytes(name, user.roles.as_ref()));
-        let role_bytes = roles
-            .iter()
-            .map(|(name, role)| quota::role_bytes(name, role));
-        let bytes = user_bytes.chain(role_bytes).sum();
-        V2State {
+        let mut state = V2State {
             meta,
             tree: V2KeyTree::restore(nodes),
             auth: V2AuthStore {
                 enabled: meta.auth_enabled,
-                bytes,
+                bytes: 0,
                 users: users.into_iter().collect(),
                 roles: roles.into_iter().collect(),
             },
             history: V2EventHistory::restore(events),
-        }
+        };
+        state.count_auth_bytes();
+        state
     }
 
     /// Returns the v2 state in its stored form.

@@ -1,8 +1,9 @@
 //! The space that v2 users and roles count towards the quota, and the v2 operations that need none.
 
+use super::V2State;
 use super::command::{AuthChange, Op, UserOrRoleChange, V2AuthStoreWrite, V2WriteMethod};
 use super::record::Role;
-use super::{NODE_BYTES, V2State};
+use super::tree::NODE_BYTES;
 use crate::state::name::{RoleName, UserName};
 
 /// Size that each key pattern of a role and each role of a user counts, beside its text.
@@ -12,12 +13,12 @@ fn list_bytes<'a>(items: impl Iterator<Item = &'a str>) -> usize {
     items.map(|item| ITEM_BYTES + item.len()).sum()
 }
 
-pub(super) fn user_bytes(name: &UserName, roles: Option<&Vec<RoleName>>) -> usize {
+fn user_bytes(name: &UserName, roles: Option<&Vec<RoleName>>) -> usize {
     let roles = roles.into_iter().flatten();
     NODE_BYTES + name.as_str().len() + list_bytes(roles.map(RoleName::as_str))
 }
 
-pub(super) fn role_bytes(name: &RoleName, role: &Role) -> usize {
+fn role_bytes(name: &RoleName, role: &Role) -> usize {
     let patterns = role.read.iter().chain(&role.write).flatten();
     NODE_BYTES + name.as_str().len() + list_bytes(patterns.map(String::as_str))
 }
@@ -59,6 +60,20 @@ impl V2State {
     /// Returns the size that the keys, directories, users and roles count towards the quota.
     pub(in crate::state) fn quota_bytes(&self) -> usize {
         self.tree.bytes + self.auth.bytes
+    }
+
+    pub(super) fn count_auth_bytes(&mut self) {
+        let users = self
+            .auth
+            .users
+            .iter()
+            .map(|(name, user)| user_bytes(name, user.roles.as_ref()));
+        let roles = self
+            .auth
+            .roles
+            .iter()
+            .map(|(name, role)| role_bytes(name, role));
+        self.auth.bytes = users.chain(roles).sum();
     }
 
     /// Returns the size of the user or role that `write` replaces.

@@ -26,7 +26,7 @@ fn mirror_withholds_zero_lag_unless_the_destination_has_the_auth_revision_of_the
     wait_for_advice(&mirror, "only the source has authentication");
     // The revisions are now equal, but the passwords need not be.
     set_up_auth(&unrelated);
-    wait_for_advice(&mirror, "was not restored from a backup");
+    wait_for_advice(&mirror, "was not restored from one");
     assert!(!mirror.stop().contains("0 revisions behind"));
     MirrorProcess::start(&from, &unrelated, &[ROOT, "--skip-auth-check"]).wait_for_zero_lag();
 
