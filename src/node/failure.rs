@@ -86,7 +86,7 @@ pub enum MemberError {
         own: LastEntry,
         /// The peers, and what they have answered.
         reason: String,
-        /// What the operator can do.
+        /// The remedy for this reason.
         advice: &'static str,
     },
     /// The member has `--force-new-cluster`, but no data.

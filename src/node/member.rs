@@ -153,7 +153,9 @@ impl RunningMember {
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
         let store = prepare_store(store, &mut config, tls, &clock, &*observer, &audit).await?;
-        let (options, storage, loaded) = (store.options, store.storage, store.loaded);
+        let options = store.options;
+        let storage = store.storage;
+        let loaded = store.loaded;
         let own = options.version_config.version;
         let (id, applied) = (config.member_id, loaded.image.meta.applied_index);
         observer.observe(ObservedEvent::Started { id, applied });

@@ -208,9 +208,10 @@ impl RecoveredMember {
     }
 
     fn refusal(&self, reason: String, others: &[PeerAnswer<'_>]) -> Refusal {
-        let advice = match self.is_forced {
-            true => ADVICE_IF_FORCED,
-            false => ADVICE_IF_RESTORED,
+        let advice = if self.is_forced {
+            ADVICE_IF_FORCED
+        } else {
+            ADVICE_IF_RESTORED
         };
         Refusal {
             is_lasting: others.iter().any(|it| self.is_other_recovery(it)),
@@ -232,14 +233,14 @@ impl RecoveredMember {
 
     /// Whether the peer of `answer` has been forced out of this member's cluster, or restored from this member's backup.
     fn is_other_recovery(&self, answer: &PeerAnswer<'_>) -> bool {
-        answer
-            .cluster_id()
-            .is_some_and(|cluster_id| match self.is_forced {
-                true => {
-                    cluster_id != self.cluster_id && self.members.contains_key(&answer.member_id)
-                }
-                false => answer.history.origin == self.history.origin,
-            })
+        let Some(cluster_id) = answer.cluster_id() else {
+            return false;
+        };
+        if self.is_forced {
+            cluster_id != self.cluster_id && self.members.contains_key(&answer.member_id)
+        } else {
+            answer.history.origin == self.history.origin
+        }
     }
 
     /// Returns `None` for a peer that is silent, has no data, or is this member itself.
