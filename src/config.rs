@@ -23,6 +23,9 @@ pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 /// Default limit on how far the state from which a member with users serves keys may be out of date.
 pub const STALENESS_DEFAULT: Duration = Duration::from_secs(1);
 
+/// Lowest value of [`OptionalMemberConfig::response_memory_bytes`]. It has room for any batch of ordinary watch events.
+pub const RESPONSE_MEMORY_BYTES_MIN: usize = 64 << 20;
+
 /// Value of [`OptionalMemberConfig::max_staleness`] that sets no limit, as in etcd.
 pub const STALENESS_OFF: Duration = Duration::MAX;
 
@@ -267,6 +270,8 @@ pub struct OptionalMemberConfig {
     /// Limit on how far the state that decides any call may be out of date when the call begins (`--max-staleness`), or
     /// [`STALENESS_OFF`]. With `None`, [`STALENESS_DEFAULT`] applies.
     pub max_staleness: Option<Duration>,
+    /// Memory for all large responses (`--response-memory-bytes`). With `None`, it is a quarter of what the process may use.
+    pub response_memory_bytes: Option<usize>,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpEndpointConfig,
     /// Addresses at which clients connect without TLS, even if the listeners of [`Config::listen_client`] use TLS.

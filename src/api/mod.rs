@@ -26,6 +26,7 @@ pub(crate) struct ApiOptions {
     /// (`--strict-reconfig-check=false`).
     pub(crate) skips_reconfig_check: bool,
     pub(crate) max_staleness: Option<Duration>,
+    pub(crate) response_memory_bytes: Option<usize>,
     pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(crate) not_serving_during_defrag: bool,
@@ -69,7 +70,8 @@ impl ApiRouters {
             closing: options.closing,
             audit: options.audit.clone(),
         };
-        let api = service::Api::new(node, credentials, monitoring_options)
+        let memory = options.response_memory_bytes;
+        let api = service::Api::new(node, credentials, monitoring_options, memory)
             .with_max_staleness(options.max_staleness);
         let api = Arc::new(api.skipping_reconfig_check(options.skips_reconfig_check));
         let rules = Arc::new(options.browsers);

@@ -44,8 +44,9 @@ use corruption_check::CorruptionCheckArgs;
 use duration::duration;
 pub use error::ArgsError;
 use gatehouse::config::{
-    Config, OptionalMemberConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
-    STALENESS_OFF, TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchServiceConfig,
+    Config, OptionalMemberConfig, REQUEST_BYTES_MAX, RESPONSE_MEMORY_BYTES_MIN, SNAPSHOT_COUNT,
+    SNAPSHOT_PART_BYTES, STALENESS_OFF, TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN,
+    WatchServiceConfig,
 };
 use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsVersionsAndCipherSuites};
 use gatehouse::state::{ParseVersionError, Version};
@@ -229,6 +230,12 @@ pub struct Args {
     /// that time; 0s is the strictest limit, and `off` sets none, as in etcd [default: 1s for keys, if a user exists].
     #[arg(long, env = "ETCD_MAX_STALENESS", value_name = "DURATION", value_parser = max_staleness)]
     max_staleness: Option<Duration>,
+
+    /// Memory for all large responses, until their clients have read them; at least 64 MiB [default: a quarter of the
+    /// memory that the process may use].
+    #[arg(long, env = "ETCD_RESPONSE_MEMORY_BYTES", value_name = "BYTES",
+          value_parser = RangedU64ValueParser::<usize>::new().range(RESPONSE_MEMORY_BYTES_MIN as u64..))]
+    response_memory_bytes: Option<usize>,
 
     /// Interval between progress notifications for an idle watch that requested them; a number without a unit means
     /// milliseconds.
@@ -419,6 +426,7 @@ impl Args {
         extras.clients = self.clients.rules();
         extras.skips_reconfig_check = !self.strict_reconfig_check;
         extras.max_staleness = self.max_staleness;
+        extras.response_memory_bytes = self.response_memory_bytes;
         extras.lease_checkpoints = self.experimental_enable_lease_checkpoint;
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);

@@ -14,14 +14,15 @@ use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{Clock, Disk, blocking, drop_in_background};
 use crate::state::{
-    ApplyResponse, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
-    StoreWrite, Version,
+    ApplyResponse, ByteUse, Command, KeyOrAuthChangeEvent, LeaseRecord, MeteredValues, Op,
+    PersistedStateRecords, State, StoreWrite, Version,
 };
 use crate::storage::{
     CommitDurability, DatabaseCommitCounter, Storage, StorageError, StoreTransaction,
 };
 use crate::tuning;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -31,6 +32,9 @@ use tokio::sync::oneshot;
 /// batch.
 pub(super) const SLOW_APPLY: Duration = Duration::from_millis(100);
 
+/// Bytes that the entries of a batch may compare, read and copy before the batch counts as long, and ends.
+const LOADED_BYTES_MAX: usize = 8 << 20;
+
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
 /// when it makes the new state visible to readers.
 #[derive(Default)]
@@ -39,12 +43,16 @@ pub(super) struct AppliedBatchResults {
     pub(super) applied: bool,
     /// Whether the applied log entries include the first entry of a new raft term.
     pub(super) term_began: bool,
+    /// Index of the latest such entry, or 0 if it is part of a snapshot.
+    pub(super) term_start_index: u64,
     /// Whether the applied entries may have deleted so many keys that freeing their effects takes long.
     pub(super) is_large_deletion: bool,
     /// Upper bound on the keys that the entries have deleted or read, up to a limit for each. Denied entries count as 0.
     pub(super) keys_visited: usize,
     /// Number of keys that the applied transactions have returned. It is counted only in a simulation.
     pub(super) rows_read: usize,
+    /// Size of the keys and values that the entries have compared, read and copied.
+    pub(super) loaded_bytes: usize,
     /// Whether a raft snapshot was installed.
     pub(super) installed: bool,
     /// The changes that each applied log entry made. They are used to notify watches.
@@ -143,6 +151,7 @@ impl LogEntryApplier {
     /// copies are as large as a batch may be. The results have one item in `effects` for each applied entry.
     ///
     /// If the entries delete or read many keys, `before_large_deletion` is called once, before that work begins.
+    /// `during_long_load` is called for each load beyond [`LOADED_BYTES_MAX`], and the method stops after that entry.
     ///
     /// # Errors
     /// Every error is fatal. The in-memory state may then contain changes that the store lacks, so the member must
@@ -154,6 +163,7 @@ impl LogEntryApplier {
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
         before_large_deletion: impl FnOnce(),
+        during_long_load: impl Fn(),
     ) -> Result<AppliedBatchResults, MemberError> {
         let Some(last) = committed.last() else {
             return Ok(AppliedBatchResults::default());
@@ -168,6 +178,14 @@ impl LogEntryApplier {
         // On restart, raft rejects an applied index above the commit index.
         hard_state.commit = hard_state.commit.max(last.index);
         let (mut announce, large) = (Some(before_large_deletion), tuning::large_deletion_keys());
+        let loaded = Cell::new(0);
+        let count = |bytes, _| {
+            loaded.update(|loaded| loaded + bytes);
+            if loaded.get() > LOADED_BYTES_MAX {
+                during_long_load();
+            }
+            true
+        };
         for entry in committed {
             let command = self.decode(entry)?;
             let op = command.as_ref().map(|command| &command.op);
@@ -178,8 +196,8 @@ impl LogEntryApplier {
             }
             let replaced = op.map_or(0, |op| self.state.auth_bytes_replaced_by(op, bytes_max));
             let is_denied = self.apply_one(
-                entry,
-                command,
+                (entry, command),
+                &count,
                 &hard_state,
                 &mut results,
                 proposals,
@@ -188,7 +206,8 @@ impl LogEntryApplier {
             results.keys_visited += if is_denied { 0 } else { keys };
             let is_copied = results.effects.last().is_some_and(|it| it.auth.is_some());
             copied_bytes += if is_copied { replaced } else { 0 };
-            if copied_bytes >= bytes_max {
+            results.loaded_bytes = loaded.get();
+            if copied_bytes >= bytes_max || results.loaded_bytes > LOADED_BYTES_MAX {
                 break;
             }
         }
@@ -442,8 +461,8 @@ impl LogEntryApplier {
     /// Returns whether the entry was denied.
     fn apply_one(
         &mut self,
-        entry: &Entry,
-        command: Option<Command>,
+        (entry, command): (&Entry, Option<Command>),
+        count: &dyn Fn(usize, ByteUse) -> bool,
         hard_state: &HardState,
         results: &mut AppliedBatchResults,
         proposals: &mut ProposalTracker,
@@ -453,12 +472,17 @@ impl LogEntryApplier {
         if term > self.state.meta().applied_term {
             proposals.term_began(term);
             results.term_began = true;
+            results.term_start_index = index;
         }
         let (observed, response) = (command.clone(), proposals.response_to(command.as_ref()));
         let values = self.storage.reader()?;
-        let mut applied = self
-            .state
-            .apply_for(response, index, term, command, &values)?;
+        let mut applied = self.state.apply_for(
+            response,
+            index,
+            term,
+            command,
+            &MeteredValues::new(&values, count),
+        )?;
         let (meta, is_denied) = (self.state.meta(), applied.is_denied());
         self.digests.applied(&meta);
         if let Some(command) = &observed {

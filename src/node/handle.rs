@@ -2,7 +2,6 @@
 
 use super::conf_change::{LeaderCheck, ProposalRejection};
 use super::event::EventLoopInput;
-use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
 use super::proposal::{Proposal, ProposalOutcome, WritePermits};
 use super::shared::SharedNodeState;
@@ -51,7 +50,6 @@ struct NodeInner {
     events: mpsc::Sender<EventLoopInput>,
     view: WatchChannelReceiver<Arc<ReadView>>,
     status: watch::Receiver<NodeStatus>,
-    lease_corrector: DeadlineCorrector,
     common: SharedNodeState,
     startup: StartupCatchUpTracker,
     proposals: Semaphore,
@@ -119,7 +117,6 @@ impl Node {
                 events,
                 view,
                 status,
-                lease_corrector: DeadlineCorrector::new(&common),
                 common,
                 startup,
                 proposals: Semaphore::new(PROPOSALS_WAITING_MAX),
@@ -206,18 +203,9 @@ impl Node {
     }
 
     /// Returns the granted TTL of lease `id` in seconds, and its remaining time.
-    fn lease_times(&self, id: i64) -> Option<(i64, Duration)> {
+    pub(super) fn lease_times(&self, id: i64) -> Option<(i64, Duration)> {
         let deadlines = &self.inner.common.lease_clock;
         preemption::around(self.member_id(), || deadlines.ttl_and_remaining_time(id))
-    }
-
-    /// Like [`Node::lease_times`], but first asks the peers if this member's deadline may be too late.
-    pub(crate) async fn corrected_lease_times(&self, id: i64) -> Option<(i64, Duration)> {
-        let (corrector, leader) = (&self.inner.lease_corrector, self.status().leader);
-        corrector
-            .correct(id, self.config(), &self.view(), leader)
-            .await;
-        self.lease_times(id)
     }
 
     /// Acts as a read barrier: returns a snapshot of the state that contains every write that was acknowledged before

@@ -153,10 +153,9 @@ impl RunningMember {
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
         let store = prepare_store(store, &mut config, tls, &clock, &*observer, &audit).await?;
-        let options = store.options;
         let storage = store.storage;
         let loaded = store.loaded;
-        let own = options.version_config.version;
+        let own = store.options.version_config.version;
         let (id, applied) = (config.member_id, loaded.image.meta.applied_index);
         observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
@@ -196,9 +195,10 @@ impl RunningMember {
             proposals: ProposalTracker::default(),
             barriers: ReadIndexBatcher::new(config.member_id, boot_nonce),
             peers,
+            stall: Arc::clone(&common.stall),
             ticker: RaftTicker::new(clock.clone(), config.heartbeat),
             token_keeper: token_keeper(&config, &common),
-            lease_keeper: lease_keeper(&config, options, loaded.last_index, &common),
+            lease_keeper: lease_keeper(&config, store.options, loaded.last_index, &common),
             version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             histories: Arc::clone(&common.histories),
             watches: Arc::clone(&common.watches),

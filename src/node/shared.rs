@@ -6,6 +6,7 @@ use super::freshness::LastBarrier;
 use super::histories::PeerHistories;
 use super::lease::SharedLeaseDeadlines;
 use super::proposal::RequestIdGenerator;
+use super::stall::StallTimer;
 use super::token::ages::EntryAges;
 use super::token::uses::RecentlyUsedTokens;
 use super::{OpenWatches, ReadView};
@@ -25,6 +26,7 @@ pub(super) struct SharedNodeState {
     pub(super) entry_ages: Arc<EntryAges>,
     pub(super) histories: Arc<PeerHistories>,
     pub(super) last_barrier: Arc<LastBarrier>,
+    pub(super) stall: Arc<StallTimer>,
     pub(super) clock: Clock,
     pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
     pub(super) peer_tls: Option<ClientTls>,
@@ -65,6 +67,7 @@ impl SharedNodeState {
             histories: Arc::new(histories),
             entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl)),
             last_barrier: Arc::new(LastBarrier::new(clock.clone())),
+            stall: Arc::new(StallTimer::new(clock.clone())),
             clock: clock.clone(),
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
             peer_tls: peer_tls.cloned(),

@@ -624,14 +624,34 @@ pub struct DigestRequest {
     pub cluster_id: u64,
     #[prost(uint64, tag = "2")]
     pub index: u64,
+    #[prost(bool, tag = "3")]
+    pub wants_leases: bool,
 }
+/// A member's deadline for one renewal of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaseDeadline {
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    #[prost(uint64, tag = "2")]
+    pub renewed_index: u64,
+    #[prost(uint64, tag = "3")]
+    pub remaining_nanos: u64,
+    #[prost(bool, tag = "4")]
+    pub may_be_late: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DigestResponse {
     /// false if the digest was evicted, or the index precedes the last start or installed snapshot
     #[prost(bool, tag = "1")]
     pub known: bool,
     #[prost(uint64, tag = "2")]
     pub digest: u64,
+    /// If the request wants leases. Releases before 0.10 leave both fields empty.
+    #[prost(message, repeated, tag = "3")]
+    pub leases: ::prost::alloc::vec::Vec<LeaseDeadline>,
+    /// first entry of the latest term whose grace the deadlines include
+    #[prost(uint64, tag = "4")]
+    pub term_start_index: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {}

@@ -8,6 +8,7 @@
 
 mod address;
 mod blocking;
+mod byte_chain;
 mod cost;
 mod dedicated_thread;
 mod disk;
@@ -86,14 +87,17 @@ pub use traffic::TrafficCounters;
 pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
+pub(crate) use byte_chain::ByteChain;
 pub(crate) use cost::{charge_apply, charge_reads, charge_rows, scaled, wait_for_reads};
 pub(crate) use disk::{AppendFile, DataFile, OverlayFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
-pub(crate) use memory::{drop_in_background, release_memory};
+pub(crate) use memory::{drop_in_background, memory_limit, release_memory};
+pub use net::Readiness;
 pub(crate) use net::{
-    CallTimeout, ClientAddress, ConnectionId, ConnectionLimit, ExtraCall, NamelessCertificate,
+    CallTimeout, ClientAddress, ConnectionId, ConnectionLimit, Delivery, ExtraCall, FRAME_BYTES,
+    NamelessCertificate,
 };
-pub(crate) use net::{WarningRateLimiter, bind_unix, has_failed_after_connecting};
+pub(crate) use net::{Redirectable, WarningRateLimiter, bind_unix, has_failed_after_connecting};
 pub(crate) use p521_key::parse_p521_key;
 #[cfg(simulated)]
 pub(crate) use random_streams::{election_timeout, simulate_wake_up};

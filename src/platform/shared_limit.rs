@@ -11,8 +11,8 @@ pub(crate) struct SharedLimit<K>(Mutex<Usage<K>>);
 
 struct Usage<K> {
     capacity: usize,
-    free: usize,
-    /// Multiple of `free` that one owner may hold.
+    used: usize,
+    /// Multiple of the free amount that one owner may hold.
     factor: usize,
     /// As long as this much stays free, an owner may hold any amount.
     reserve: usize,
@@ -41,7 +41,7 @@ impl<K: Ord> SharedLimit<K> {
     pub(crate) fn with_factor(capacity: usize, factor: usize) -> Arc<SharedLimit<K>> {
         Arc::new(SharedLimit(Mutex::new(Usage {
             capacity,
-            free: capacity,
+            used: 0,
             factor,
             reserve: capacity,
             held: BTreeMap::new(),
@@ -55,10 +55,25 @@ impl<K: Ord> SharedLimit<K> {
         limit
     }
 
+    /// Changes the capacity of a limit that has a reserve. The shares stay, even if they exceed it.
+    pub(crate) fn resize(&self, capacity: usize) {
+        let mut usage = lock(&self.0);
+        if usage.capacity != capacity {
+            usage.capacity = capacity;
+            usage.reserve = capacity / 8;
+        }
+    }
+
+    /// Returns the most that an owner can take without the reserve.
+    pub(crate) fn largest_share(&self) -> usize {
+        let capacity = lock(&self.0).capacity;
+        capacity - capacity / 8
+    }
+
     /// Whether every share has been released.
     pub(crate) fn is_unused(&self) -> bool {
         let usage = lock(&self.0);
-        usage.free == usage.capacity && usage.held.is_empty()
+        usage.used == 0 && usage.held.is_empty()
     }
 
     /// Takes `amount` for `owner`, unless that is more than the owner may hold.
@@ -72,12 +87,13 @@ impl<K: Ord> SharedLimit<K> {
             Entry::Occupied(held) => *held.get(),
             Entry::Vacant(_) => 0,
         };
-        let is_plentiful = usage.free.checked_sub(amount)? >= usage.reserve;
-        if !is_plentiful && held + amount > usage.free.saturating_mul(usage.factor) {
+        let free = usage.capacity.saturating_sub(usage.used);
+        let is_plentiful = free.checked_sub(amount)? >= usage.reserve;
+        if !is_plentiful && held + amount > free.saturating_mul(usage.factor) {
             return None;
         }
         *entry.or_default() += amount;
-        usage.free -= amount;
+        usage.used += amount;
         Some(Share {
             limit: Arc::clone(self),
             owner,
@@ -90,12 +106,17 @@ impl<K: Ord> Share<K> {
     pub(crate) fn amount(&self) -> usize {
         self.amount
     }
+
+    /// Adds `other`, which must be a share of the same owner in the same limit.
+    pub(crate) fn merge(&mut self, mut other: Share<K>) {
+        self.amount += std::mem::take(&mut other.amount);
+    }
 }
 
 impl<K: Ord> Drop for Share<K> {
     fn drop(&mut self) {
         let mut usage = lock(&self.limit.0);
-        usage.free += self.amount;
+        usage.used -= self.amount;
         if let Some(held) = usage.held.get_mut(&self.owner) {
             *held -= self.amount;
             if *held == 0 {

@@ -6,7 +6,7 @@ use crate::api::ApiRouters;
 use crate::config::{ClientConnectionConfig, Config, OptionalMemberConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
-    ConnectionLimit, Keepalive, Listener, RequestRouter, ServeOptions, ServerTls, serve,
+    ConnectionLimit, Keepalive, Listener, Readiness, RequestRouter, ServeOptions, ServerTls, serve,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -40,7 +40,10 @@ impl Listeners {
         self,
         routers: &ApiRouters,
         tls: &Option<ServerTls>,
-        ClientConnectionConfig { calls_max, pings }: ClientConnectionConfig,
+        (ClientConnectionConfig { calls_max, pings }, readiness): (
+            ClientConnectionConfig,
+            &Readiness,
+        ),
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
         let options = |secure: bool, http1: Option<&axum::Router>| ServeOptions {
@@ -60,6 +63,7 @@ impl Listeners {
             };
             let options = ServeOptions {
                 traffic: Arc::clone(&routers.traffic),
+                readiness: Some(readiness.clone()),
                 ..options(secure, http.as_ref())
             };
             serve(listener, router, options, stop.clone())

@@ -18,7 +18,7 @@ use crate::credential::passwords::PasswordHasher;
 use crate::node::{
     MemberError, Node, NodeError, OpenedStore, RunningMember, StartOptions, reset_root_password,
 };
-use crate::platform::{WatchChannelReceiver, watched};
+use crate::platform::{Readiness, WatchChannelReceiver, WatchChannelSender, watched};
 use binding::{ListenerList, listen_mixed};
 use listeners::{Listeners, peer_options, serve_peers, spawn_all};
 use std::sync::Arc;
@@ -119,12 +119,16 @@ async fn run_member(
         credentials,
         api_rules(&extras, verified_receiver.clone(), closing, audit),
     );
-    let clients = listeners.serve(&answers, &tls.clients, extras.clients, &clients_stopped);
+    let (set_ready, readiness) = readiness(member.node.config());
+    let options = (extras.clients, &readiness);
+    let clients = listeners.serve(&answers, &tls.clients, options, &clients_stopped);
     let comparison = checks_corruption.then(|| tokio::spawn(member.comparison.run(verified)));
     let compacts = extras.retention != AutoCompactionRetention::Everything;
     let compaction = compacts.then(|| tokio::spawn(member.compaction.run(extras.retention)));
     let (node, password) = (member.node.clone(), extras.root_password.clone());
+    let ready = (set_ready, ready);
     let announcement = tokio::spawn(announce_ready(node, password, verified_receiver, ready));
+    let correction = tokio::spawn(member.node.clone().correct_lease_deadlines());
     let ended = tokio::select! {
         biased;
         ended = &mut member.task => Some(ended),
@@ -148,7 +152,7 @@ async fn run_member(
         Some(ended) => ended,
         None => member.task.await,
     };
-    let tasks = peers.into_iter().chain([announcement]);
+    let tasks = peers.into_iter().chain([announcement, correction]);
     for task in tasks.chain(comparison).chain(compaction) {
         task.abort();
     }
@@ -214,6 +218,20 @@ async fn start_member(
     Ok(started.map(|(member, peers)| (member, (peers, clients))))
 }
 
+/// Returns the readiness of a member that starts now, and its setter.
+fn readiness(config: &Config) -> (WatchChannelSender<bool>, Readiness) {
+    let (set_ready, is_ready) = watched(false);
+    // The first election begins within two election timeouts.
+    let expected_by = Instant::now() + 3 * config.election;
+    (
+        set_ready,
+        Readiness {
+            is_ready,
+            expected_by,
+        },
+    )
+}
+
 fn audit_handshakes(mut tls: MemberTlsConfig, audit: &AuditLog) -> MemberTlsConfig {
     for (port, tls) in [("client", &mut tls.clients), ("peer", &mut tls.peers)] {
         let (Some(tls), audit) = (tls, audit.clone()) else {
@@ -245,6 +263,7 @@ fn api_rules(
         browsers: BrowserAccessRules { origins, hosts },
         skips_reconfig_check: extras.skips_reconfig_check,
         max_staleness: extras.max_staleness,
+        response_memory_bytes: extras.response_memory_bytes,
         record_call_durations: extras.times_calls,
         not_serving_during_defrag: extras.yields_to_defragment,
         v2,
@@ -262,7 +281,7 @@ async fn announce_ready(
     node: Node,
     root_password: Option<PasswordHash>,
     verified: WatchChannelReceiver<bool>,
-    ready: Option<oneshot::Sender<()>>,
+    (set_ready, ready): (WatchChannelSender<bool>, Option<oneshot::Sender<()>>),
 ) {
     if verified.wait_for(|verified| *verified).await.is_none() {
         return;
@@ -276,6 +295,7 @@ async fn announce_ready(
         match introduced {
             Ok(()) => {
                 tracing::info!("ready to serve client requests");
+                set_ready.set(true);
                 if let Some(ready) = ready {
                     // The receiver may have been dropped.
                     let _ = ready.send(());

@@ -203,7 +203,7 @@ impl State {
 
     fn execute_v2(&mut self, command: v2::Command, effects: &mut ApplyEffects) -> ApplyResponse {
         let mut rows = Vec::new();
-        let result = self.v2.apply(command, &mut rows);
+        let result = self.v2.apply(command, self.version, &mut rows);
         effects.writes.extend(rows.into_iter().map(StoreWrite::V2));
         ApplyResponse::V2(result)
     }
@@ -240,6 +240,7 @@ impl State {
             Op::DeleteRange(delete) => return self.auth.access(caller)?.delete_range(delete),
             Op::Txn(txn) => return self.auth.access(caller)?.txn(txn, &self.kv.leases),
             Op::LeaseRevoke(id) | Op::LeaseRenew(id) => {
+                self.check_user(caller)?;
                 return self.permit_attached(caller, *id, |access, leases, id| {
                     access.write_attached(leases, id)
                 });
@@ -268,7 +269,7 @@ impl State {
                 };
             }
             Op::Authenticate(_) => const { RpcAuthorisationRequirement::of("Authenticate") },
-            Op::LeaseGrant(_) => const { RpcAuthorisationRequirement::of("LeaseGrant") },
+            Op::LeaseGrant(_) => return self.check_user(caller),
             Op::Compact(_) => const { RpcAuthorisationRequirement::of("Compact") },
             Op::AuthEnable => const { RpcAuthorisationRequirement::of("AuthEnable") },
             Op::AuthDisable => const { RpcAuthorisationRequirement::of("AuthDisable") },

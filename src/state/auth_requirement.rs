@@ -6,6 +6,7 @@ use super::State;
 use super::command::Caller;
 use super::maintenance_role::MaintenanceRole::{self, Backup, Compact, Maintain};
 use super::outcome::ApplyError;
+use super::version::Version;
 
 /// The authorisation that an RPC requires of its caller while auth is enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,8 +68,9 @@ pub const CALLS: [(&str, RpcAuthorisationRequirement); 49] = [
     ("Txn", Keys),
     ("Compact", Maintenance(Compact)),
     ("Watch", Keys),
+    // Every call about leases also needs an existing user.
     ("LeaseGrant", Known),
-    // These need permission for the keys attached to the lease. A lease without keys needs only a valid credential.
+    // These need permission for the keys attached to the lease.
     ("LeaseRevoke", Keys),
     ("LeaseKeepAlive", Keys),
     ("LeaseTimeToLive", Keys),
@@ -191,6 +193,16 @@ const fn const_str_eq(one: &str, other: &str) -> bool {
 }
 
 impl State {
+    /// Checks that the caller has a valid credential, and from cluster version 0.10 on that it is a user. A certificate
+    /// stays valid without one, but may then only monitor the cluster.
+    pub(super) fn check_user(&self, caller: &Caller) -> Result<(), ApplyError> {
+        self.check_identity(caller)?;
+        if self.version >= Version::V0_10 && !self.has_valid_identity(caller) {
+            return Err(ApplyError::PermissionDenied);
+        }
+        Ok(())
+    }
+
     /// Checks the caller against `requirement`, as far as that is possible without looking at the request. Some
     /// requirements depend on the keys, the user name or the role name in the request. For those requirements, this
     /// function checks only that the caller's credential is valid.

@@ -464,5 +464,6 @@ fn error_code(error: &ApplyError) -> u8 {
         ApplyError::NotEnoughStarted => 45,
         ApplyError::NoSpace => 46,
         ApplyError::Corrupt => 47,
+        ApplyError::TxnTooCostly => 48,
     }
 }

@@ -60,11 +60,12 @@ pub use outcome::*;
 pub use password::PasswordHash;
 pub(crate) use quota::Growth;
 pub use record::*;
-pub(crate) use response_size::{MeteredValues, RESPONSE_BYTES_MAX, ReturnedReads};
+pub(crate) use response_size::{RESPONSE_BYTES_MAX, WriteCost, WriteReads};
 pub(crate) use revision_skip::{SKIP_MIN, is_skip_end, revision_floor, skip_counter};
 pub use role_set::RoleSet;
 pub(crate) use uncommitted_tail::UncommittedTail;
-pub use values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
+pub use values::{ByteUse, KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
+pub(crate) use values::{KEY_BYTES, MeteredValues};
 pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
@@ -353,7 +354,7 @@ impl State {
         id: i64,
         keys: bool,
     ) -> Result<Option<(LeaseRecord, Vec<Bytes>)>, ApplyError> {
-        self.check_identity(caller)?;
+        self.check_user(caller)?;
         if keys && !planted(Bug::LeaseKeysLeak) {
             self.permit_attached(caller, id, |access, leases, id| {
                 access.read_attached(leases, id)
@@ -370,7 +371,7 @@ impl State {
     /// # Errors
     /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read an attached key.
     pub fn lease_ids(&self, caller: &Caller) -> Result<Vec<i64>, ApplyError> {
-        self.check_identity(caller)?;
+        self.check_user(caller)?;
         let ids: Vec<i64> = self.kv.leases.records().into_keys().collect();
         for id in &ids {
             self.permit_attached(caller, *id, |access, leases, id| {

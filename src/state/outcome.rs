@@ -281,6 +281,9 @@ pub enum ApplyError {
     /// A member's store has reached its size quota.
     #[error("mvcc: database space exceeded")]
     NoSpace,
+    /// A transaction would compare, read or copy more bytes than a log entry may.
+    #[error("transaction is too costly")]
+    TxnTooCostly,
     /// A member's data differs from that of the other members.
     #[error("corrupt cluster")]
     Corrupt,

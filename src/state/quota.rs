@@ -131,6 +131,11 @@ impl State {
         growth.map_or(0, |growth| growth.bytes) - op.added_bytes()
     }
 
+    /// If `op`, a request of `request_bytes`, adds a user, a role or a grant, returns the size of all users and roles then.
+    pub(crate) fn auth_bytes_after(&self, op: &Op, request_bytes: usize) -> Option<usize> {
+        self.auth.total_bytes_after(op, request_bytes)
+    }
+
     /// Whether leases and v2 data count towards the quota.
     pub(crate) fn counts_all_data(&self) -> bool {
         self.version >= Version::V0_6

@@ -1,123 +1,90 @@
-//! Measures the keys and values that a request reads, so that a member can refuse a response before it builds it.
+//! Measures the keys and values that a write would load, so that a member can reserve its response, or refuse it, before
+//! it is proposed.
 
-use super::command::{DeleteRange, KeyAndRangeEnd, Op, Put, Range, TxnOp};
+use super::command::{CompareOperand, DeleteRange, KeyAndRangeEnd, Op, Put, Range, Txn, TxnOp};
 use super::outcome::{TxnOpResponse, TxnResponse};
-use super::record::KvRevision;
-use super::values::{KvValueReadError, KvValueSource};
+use super::values::KvValueSource;
 use super::{State, kv};
-use bytes::Bytes;
-use std::cell::Cell;
 
 /// Size of the keys and values in one response. A gRPC message cannot be larger.
 pub(crate) const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// A source of values that fails once a read has loaded more than a limit.
-pub(crate) struct MeteredValues<'a> {
-    values: &'a dyn KvValueSource,
-    limit: usize,
-    bytes: Cell<usize>,
-    /// If this is false, every value is counted and returned empty.
-    keeps_values: bool,
+/// The reads that applying a write may make.
+#[derive(Default)]
+pub(crate) struct WriteReads {
+    /// The reads that end up in the response, for each branch. Both branches of a nested transaction count.
+    returned: [Vec<Range>; 2],
+    /// The reads for comparisons, and for puts that keep the value.
+    others: Vec<Range>,
+    /// Size of the puts so far, which a later read may return.
+    put_bytes: usize,
+    /// Upper bound on the size of what the write reads of its own puts.
+    reread_bytes: usize,
 }
 
-impl<'a> MeteredValues<'a> {
-    pub(crate) fn new(values: &'a dyn KvValueSource, limit: usize) -> MeteredValues<'a> {
-        MeteredValues {
-            values,
-            limit,
-            bytes: Cell::new(0),
-            keeps_values: true,
-        }
-    }
-
-    /// Returns the size of what was loaded, or `None` if it exceeds the limit.
-    pub(crate) fn bytes(&self) -> Option<usize> {
-        Some(self.bytes.get()).filter(|bytes| *bytes <= self.limit)
-    }
+/// The bytes that applying a write would load.
+pub(crate) struct WriteCost {
+    /// Those in its response.
+    pub(crate) returned: usize,
+    /// All of them.
+    pub(crate) loaded: usize,
 }
 
-impl KvValueSource for MeteredValues<'_> {
-    fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
-        let value = self.values.value(at)?;
-        self.count(value.len())?;
-        Ok(if self.keeps_values {
-            value
-        } else {
-            Bytes::new()
-        })
-    }
-
-    fn count(&self, bytes: usize) -> Result<(), KvValueReadError> {
-        self.bytes.set(self.bytes.get().saturating_add(bytes));
-        self.bytes().map(drop).ok_or_else(|| KvValueReadError {
-            at: KvRevision::default(),
-            cause: "the read exceeds its limit".to_owned(),
-        })
-    }
-}
-
-/// The reads of a request that end up in its response.
-pub(crate) struct ReturnedReads {
-    /// For a transaction, one list for each branch. Both branches of a nested transaction count.
-    branches: [Vec<Range>; 2],
-}
-
-impl ReturnedReads {
-    pub(crate) fn of_range(range: &Range) -> ReturnedReads {
-        ReturnedReads {
-            branches: [vec![range.clone()], Vec::new()],
-        }
-    }
-
-    pub(crate) fn of_branches(branches: [&[TxnOp]; 2]) -> ReturnedReads {
-        let list = |ops| {
-            let mut reads = Vec::new();
-            add_reads(ops, &mut reads);
-            reads
-        };
-        ReturnedReads {
-            branches: branches.map(list),
-        }
-    }
-
-    /// Returns `None` if the response to the write `op` has no keys.
-    pub(crate) fn of_write(op: &Op) -> Option<ReturnedReads> {
+impl WriteReads {
+    /// Returns `None` if the write `op` loads no value, and looks only at single keys.
+    pub(crate) fn of(op: &Op) -> Option<WriteReads> {
+        let mut reads = WriteReads::default();
         #[expect(clippy::wildcard_enum_match_arm, reason = "the size decides no entry")]
-        let reads = match op {
-            Op::Put(put) => ReturnedReads::of_range(&previous_of_put(put)?),
-            Op::DeleteRange(delete) => ReturnedReads::of_range(&previous_of_deletion(delete)?),
-            Op::Txn(txn) => ReturnedReads::of_branches([&txn.success, &txn.failure]),
+        match op {
+            Op::Put(put) => reads.add_put(put, 0),
+            Op::DeleteRange(delete) => reads.add_deletion(delete, 0),
+            Op::Txn(txn) => reads.add_txn(txn, [0, 1]),
             _ => return None,
-        };
+        }
         Some(reads).filter(|it| it.ranges().next().is_some())
     }
 
     pub(crate) fn ranges(&self) -> impl Iterator<Item = &Range> {
-        self.branches.iter().flatten()
+        self.returned.iter().flatten().chain(&self.others)
     }
-}
 
-fn add_reads(ops: &[TxnOp], reads: &mut Vec<Range>) {
-    for op in ops {
-        match op {
-            TxnOp::Range(range) => reads.push(range.clone()),
-            TxnOp::Put(put) => reads.extend(previous_of_put(put)),
-            TxnOp::DeleteRange(delete) => reads.extend(previous_of_deletion(delete)),
-            TxnOp::Txn(txn) => {
-                add_reads(&txn.success, reads);
-                add_reads(&txn.failure, reads);
+    /// `branches` are the positions in `returned` for the two branches of `txn`.
+    fn add_txn(&mut self, txn: &Txn, branches: [usize; 2]) {
+        for compare in &txn.compares {
+            let keys_only = !matches!(compare.operand, CompareOperand::Value(_));
+            if !(keys_only && compare.range.is_single()) {
+                let read = read_of(compare.range.clone());
+                self.others.push(Range { keys_only, ..read });
+            }
+        }
+        for (ops, branch) in [&txn.success, &txn.failure].into_iter().zip(branches) {
+            for op in ops {
+                match op {
+                    TxnOp::Range(range) => {
+                        self.reread_bytes += self.put_bytes;
+                        self.returned[branch].push(range.clone());
+                    }
+                    TxnOp::Put(put) => self.add_put(put, branch),
+                    TxnOp::DeleteRange(delete) => self.add_deletion(delete, branch),
+                    TxnOp::Txn(nested) => self.add_txn(nested, [branch; 2]),
+                }
             }
         }
     }
-}
 
-fn previous_of_put(put: &Put) -> Option<Range> {
-    put.prev_kv
-        .then(|| read_of(KeyAndRangeEnd::single(&put.key)))
-}
+    fn add_put(&mut self, put: &Put, branch: usize) {
+        self.put_bytes += put.key.len() + put.value.len();
+        let previous = || read_of(KeyAndRangeEnd::single(&put.key));
+        if put.prev_kv {
+            self.returned[branch].push(previous());
+        } else if put.ignore_value {
+            self.others.push(previous());
+        }
+    }
 
-fn previous_of_deletion(delete: &DeleteRange) -> Option<Range> {
-    delete.prev_kv.then(|| read_of(delete.range.clone()))
+    fn add_deletion(&mut self, delete: &DeleteRange, branch: usize) {
+        self.returned[branch].extend(delete.prev_kv.then(|| read_of(delete.range.clone())));
+    }
 }
 
 fn read_of(range: KeyAndRangeEnd) -> Range {
@@ -139,35 +106,23 @@ impl TxnResponse {
 }
 
 impl State {
-    /// Returns the size of the larger branch of `reads`, or `None` if it exceeds `limit`. Needs memory only for the keys
-    /// of one read.
-    pub(crate) fn response_bytes(
+    /// Returns the cost of a write with these `reads`, without loading a value. It may stop counting beyond `limit`.
+    pub(crate) fn write_cost(
         &self,
-        reads: &ReturnedReads,
+        reads: &WriteReads,
         values: &dyn KvValueSource,
         limit: usize,
-    ) -> Option<usize> {
-        let measure = |branch: &Vec<Range>| {
-            let meter = MeteredValues {
-                keeps_values: false,
-                ..MeteredValues::new(values, limit)
+    ) -> WriteCost {
+        let measure = |ranges: &Vec<Range>| {
+            let add = |bytes: usize, range| match limit.checked_sub(bytes) {
+                Some(room) => bytes + kv::read_bytes(&self.kv, range, values, room),
+                None => bytes,
             };
-            for range in branch {
-                // A future revision may exist when a write is applied. The request itself reports any error.
-                let revision = range.revision.min(self.kv.revision);
-                drop(kv::read_range(
-                    &self.kv,
-                    &Range {
-                        revision,
-                        ..range.clone()
-                    },
-                    &meter,
-                ));
-                meter.bytes()?;
-            }
-            meter.bytes()
+            ranges.iter().fold(0, add)
         };
-        Some(measure(&reads.branches[0])?.max(measure(&reads.branches[1])?))
+        let returned = measure(&reads.returned[0]).max(measure(&reads.returned[1]));
+        let loaded = returned + measure(&reads.others) + reads.reread_bytes;
+        WriteCost { returned, loaded }
     }
 }
 

@@ -22,12 +22,63 @@ pub trait KvValueSource {
         self.value(at).map(|value| value.len())
     }
 
-    /// Announces that a read keeps `bytes` of keys.
+    /// Announces that a request has loaded `bytes` of keys or values.
     ///
     /// # Errors
     /// Fails only in a source that limits the size of a read.
-    fn count(&self, _bytes: usize) -> Result<(), KvValueReadError> {
+    fn count(&self, _bytes: usize, _usage: ByteUse) -> Result<(), KvValueReadError> {
         Ok(())
+    }
+}
+
+/// Size that a loaded key counts beside its own bytes and its value. It is about the memory that a response takes for it.
+pub(crate) const KEY_BYTES: usize = 256;
+
+/// The use that a request makes of loaded bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ByteUse {
+    /// They stay in memory, in the response or in a write.
+    Kept,
+    /// They are dropped after a comparison or a filter.
+    Examined,
+}
+
+/// Loads the value at `at`, and counts it.
+pub(super) fn load(
+    values: &dyn KvValueSource,
+    at: KvRevision,
+    usage: ByteUse,
+) -> Result<Bytes, KvValueReadError> {
+    let value = values.value(at)?;
+    values.count(value.len(), usage).map(|()| value)
+}
+
+/// A source of values that ends a read once a function refuses what it has loaded.
+pub(crate) struct MeteredValues<'a> {
+    values: &'a dyn KvValueSource,
+    admit: &'a dyn Fn(usize, ByteUse) -> bool,
+}
+
+impl<'a> MeteredValues<'a> {
+    pub(crate) fn new(
+        values: &'a dyn KvValueSource,
+        admit: &'a dyn Fn(usize, ByteUse) -> bool,
+    ) -> MeteredValues<'a> {
+        MeteredValues { values, admit }
+    }
+}
+
+impl KvValueSource for MeteredValues<'_> {
+    fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
+        self.values.value(at)
+    }
+
+    fn count(&self, bytes: usize, usage: ByteUse) -> Result<(), KvValueReadError> {
+        self.values.count(bytes, usage)?;
+        ((self.admit)(bytes, usage).then_some(())).ok_or_else(|| KvValueReadError {
+            at: KvRevision::default(),
+            cause: "the read exceeds its limit".to_owned(),
+        })
     }
 }
 

@@ -72,7 +72,7 @@ impl KvValueReader {
 
 impl KvValueReader {
     /// Returns the key changes made in the revisions `from..=last`. Only changes to keys for which `wanted` returns
-    /// true are included.
+    /// true are included. `keep` sees each of these once it is loaded, and may drop it.
     ///
     /// If there are many changes, the result stops early, but always at the end of a revision. The second return value
     /// is the first revision that was not read. Pass it as `from` to continue.
@@ -84,9 +84,10 @@ impl KvValueReader {
         from: i64,
         last: i64,
         wanted: impl Fn(&[u8]) -> bool,
+        keep: &dyn Fn(&KvRecord) -> bool,
     ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), KvValueReadError> {
         let read = || {
-            let mut batch = KvChangeBatch::new(from, wanted);
+            let mut batch = KvChangeBatch::new(from, wanted, keep);
             for row in self.stored.rows.range((from, 0)..=(last, i64::MAX))? {
                 let (key, row) = row?;
                 let (main, sub) = key.value();
@@ -130,8 +131,9 @@ impl KvValueReader {
         &self,
         revisions: &[KvRevision],
         last: i64,
+        keep: &dyn Fn(&KvRecord) -> bool,
     ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), KvValueReadError> {
-        let mut batch = KvChangeBatch::new(0, |_| true);
+        let mut batch = KvChangeBatch::new(0, |_| true, keep);
         for &at in revisions.iter().take_while(|at| at.main <= last) {
             let record = |_: &dyn Fn(&[u8]) -> bool| match self.buffered.get(&at) {
                 Some(record) => Ok(Some(record.clone())),
@@ -155,20 +157,22 @@ impl KvValueReader {
 }
 
 /// The key changes (puts and deletions) that one call of `KvValueReader::changes` collects.
-struct KvChangeBatch<F> {
+struct KvChangeBatch<'k, F> {
     changes: Vec<(KvRevision, KvRecord)>,
     wanted: F,
+    keep: &'k dyn Fn(&KvRecord) -> bool,
     rows: usize,
     bytes: usize,
     /// Revision of the last change that was scanned. Only the main revision is kept, not the sub revision.
     current: i64,
 }
 
-impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
-    fn new(from: i64, wanted: F) -> KvChangeBatch<F> {
+impl<'k, F: Fn(&[u8]) -> bool> KvChangeBatch<'k, F> {
+    fn new(from: i64, wanted: F, keep: &'k dyn Fn(&KvRecord) -> bool) -> KvChangeBatch<'k, F> {
         KvChangeBatch {
             changes: Vec::new(),
             wanted,
+            keep,
             rows: 0,
             bytes: 0,
             current: from,
@@ -194,7 +198,9 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
         (self.current, self.rows) = (at.main, self.rows + 1);
         if let Some(record) = record {
             self.bytes += record.key.len() + record.value.len();
-            self.changes.push((at, record));
+            if (self.keep)(&record) {
+                self.changes.push((at, record));
+            }
         }
         Ok(true)
     }

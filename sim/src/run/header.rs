@@ -41,6 +41,7 @@ pub(super) fn header(
     header.leader_restarts_leases = true;
     // `docs/running.md`: a new leader gives a lease "at least a minute or its full TTL".
     header.lease_restart_max_s = etcd.is_none().then_some(60);
+    header.restarts_leases_once = etcd.is_none();
     header.resumes_after_login = etcd.is_none();
     header.checks_backups_per_entry = etcd.is_none();
     header.ends_every_stream = etcd.is_none();

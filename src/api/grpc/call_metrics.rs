@@ -1,9 +1,10 @@
 //! Metrics for gRPC calls. A call is tracked from the arrival of its request to its final status code.
 
+use super::response_body::with_messages;
 use crate::api::service::Api;
 use crate::metrics::{GrpcMethodId, RpcMetricsGuard};
 use crate::platform::CallTimeout;
-use futures_util::stream::{Stream, StreamExt as _};
+use futures_util::stream::{self, Stream, StreamExt as _};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -56,17 +57,18 @@ pub(super) fn record_end<R>(
 
 /// Wraps a response stream so that the call's status code is recorded when the stream ends. If the stream failed to
 /// open, the code is recorded immediately.
-pub(super) fn record_stream_end<R: 'static>(
+pub(super) fn record_stream_end<R: prost::Message + Send + 'static>(
     mut handling: RpcMetricsGuard,
     opened: Result<Response<ResponseStream<R>>, Status>,
 ) -> Result<Response<ResponseStream<R>>, Status> {
     match opened {
-        Ok(responses) => Ok(responses.map(|responses| -> ResponseStream<R> {
-            Box::pin(MetricsRecordingStream {
-                responses,
+        Ok(opened) => {
+            let responses = MetricsRecordingStream {
+                responses: opened.into_inner(),
                 handling,
-            })
-        })),
+            };
+            Ok(with_messages(stream::empty().boxed(), responses))
+        }
         Err(status) => {
             handling.end(status_code(Some(&status)));
             Err(status)

@@ -5,10 +5,12 @@ mod call_metrics;
 mod health;
 mod interruptible;
 mod request_memory;
+mod response_body;
 mod status;
 mod token;
 
 pub(super) use request_memory::RequestMemory;
+pub(super) use response_body::{EncodedMessages, JsonCall, take_messages};
 pub(super) use status::http_status;
 
 use super::service::Api;
@@ -20,8 +22,8 @@ use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{
-    CallTimeout, ClientAddress, CommonName, ConnectionId, ExtraCall, NamelessCertificate,
-    RequestRouter,
+    CallTimeout, ClientAddress, CommonName, ConnectionId, Delivery, ExtraCall, NamelessCertificate,
+    Redirectable, RequestRouter,
 };
 use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{
@@ -29,10 +31,12 @@ use call_metrics::{
     record_stream_end,
 };
 use futures_util::future::pending;
-use futures_util::stream::{StreamExt as _, TryStreamExt as _, try_unfold, unfold};
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _, try_unfold, unfold};
 use health::HealthService;
 use interruptible::interruptible_stream;
+use prost::Message;
 use request_memory::{CallMemory, ReservingService, decoded_overhead};
+use response_body::with_messages;
 use std::sync::Arc;
 use token::{token_header, token_text};
 use tokio::time::Instant;
@@ -114,6 +118,9 @@ fn read_metadata(metadata: &MetadataMap, extensions: &Extensions) -> CallMetadat
             .and_then(|limit| Instant::now().checked_add(limit)),
         origin: call_origin(extensions),
         connection: ConnectionId::of(extensions),
+        delivery: Delivery::of(extensions),
+        is_json: extensions.get::<JsonCall>().is_some(),
+        is_redirectable: extensions.get::<Redirectable>().is_some(),
     }
 }
 
@@ -147,13 +154,24 @@ fn finish<R>(api: &Api, call: &CallContext, answer: Result<R, ApiError>) -> Resu
         })
 }
 
-/// Attaches the memory that `call` has reserved, which [`ReservingService`] keeps until `message` is sent.
-fn respond<R>(call: &CallContext, message: R) -> Response<R> {
-    let mut response = Response::new(message);
-    if let Some(memory) = call.response_memory() {
-        response.extensions_mut().insert(memory);
-    }
-    response
+/// Ends a unary call like [`finish`]. The memory of a large response stays reserved until it is sent.
+fn respond<R: Message + Default + Send + 'static>(
+    api: &Api,
+    call: &CallContext,
+    answer: Result<R, ApiError>,
+) -> Result<Response<R>, Status> {
+    let reserved = |message: R| {
+        api.reserve_built(call, message.encoded_len())
+            .map(|()| message)
+    };
+    let message = finish(api, call, answer.and_then(reserved))?;
+    let Some(memory) = call.response_memory.get().cloned() else {
+        return Ok(Response::new(message));
+    };
+    let messages = stream::iter([Ok(message)]).inspect(move |_| {
+        let _kept = &memory;
+    });
+    Ok(with_messages(R::default(), messages))
 }
 
 fn failure_to_status(failure: CallFailure) -> Status {
@@ -206,7 +224,7 @@ macro_rules! unary_service {
                     Ok(()) => self.0.$call(&call, request.into_inner()).await,
                     Err(error) => Err(error),
                 };
-                record_end(handling, finish(&self.0, &call, answer).map(|message| respond(&call, message)))
+                record_end(handling, respond(&self.0, &call, answer))
             })*
 
             $($($other)*)?

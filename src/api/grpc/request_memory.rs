@@ -1,20 +1,19 @@
-//! Reserves the memory for a request while it arrives, and keeps that of its response until it is sent.
+//! Reserves the memory for a request while it arrives.
 //!
 //! A request without room is rejected. It cannot wait: its data would fill the flow-control window of its connection,
 //! and block the requests that do have room.
 
+use super::response_body::{JsonCall, MessageBody, PREFIX_BYTES, take_messages};
 use super::status;
 use super::token::{token_header, token_text};
 use crate::api::service::Api;
-use crate::api::service::call::ResponseMemory;
 use crate::api::service::limits::SMALL_REQUEST_BYTES_MAX;
 use crate::api::service::owner::Owner;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{CommonName, ConnectionId, ExtraCall, Share};
+use crate::platform::{CommonName, ConnectionId, Delivery, ExtraCall, Redirectable, Share};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, TryFutureExt as _};
 use http::{Extensions, HeaderMap, HeaderValue, Request, Response};
-use http_body_util::BodyExt as _;
 use hyper::body::Frame;
 use std::any::Any;
 use std::pin::Pin;
@@ -34,9 +33,6 @@ const STREAMING_PATHS: [&str; 2] = [
     "/etcdserverpb.Watch/Watch",
     "/etcdserverpb.Lease/LeaseKeepAlive",
 ];
-
-/// Length of the prefix of a gRPC message: a flag, and the message's length in four bytes.
-const PREFIX_BYTES: usize = 5;
 
 /// The memory that is reserved for one request, or for the receive buffer of a stream.
 pub(in crate::api) struct RequestMemory {
@@ -188,6 +184,8 @@ impl<S: Service<Request<ReservingBody>, Response = Response<Body>, Future: Send 
         let memory = CallMemory(Arc::new(Mutex::new((memory, 0))));
         request.extensions_mut().insert(memory.clone());
         let has_one_message = !STREAMING_PATHS.contains(&request.uri().path());
+        let is_json = request.extensions().get::<JsonCall>().is_some();
+        let delivery = Delivery::of(request.extensions());
         let response = self.service.call(request.map(|body| ReservingBody {
             body,
             memory,
@@ -199,17 +197,20 @@ impl<S: Service<Request<ReservingBody>, Response = Response<Body>, Future: Send 
             has_ended: false,
             idle: None,
         }));
-        Box::pin(response.map_ok(keep_memory_until_sent))
+        Box::pin(response.map_ok(move |mut response| {
+            if !is_json && let Some(messages) = take_messages(response.extensions()) {
+                *response.body_mut() = Body::new(delivery.track(MessageBody::new(messages)));
+            }
+            if response
+                .extensions()
+                .get()
+                .is_some_and(status::is_no_leader)
+            {
+                response.extensions_mut().insert(Redirectable);
+            }
+            response
+        }))
     }
-}
-
-/// Ties the reservation of a large response to its data. The connection holds the data after the body has ended.
-fn keep_memory_until_sent(response: Response<Body>) -> Response<Body> {
-    let Some(memory) = response.extensions().get::<ResponseMemory>().cloned() else {
-        return response;
-    };
-    let reserved = move |frame: Frame<Bytes>| frame.map_data(|data| memory.attached_to(data));
-    response.map(|body| Body::new(body.map_frame(reserved)))
 }
 
 /// A request body that reserves the length of each gRPC message as soon as its prefix arrives.

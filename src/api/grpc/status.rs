@@ -33,6 +33,11 @@ pub(super) fn learner_before_3_6() -> Status {
     Status::new(Code::Unavailable, status(&ApiError::Learner, "").message())
 }
 
+/// Whether a call has failed without an effect, because the member knew no leader.
+pub(super) fn is_no_leader(status: &Status) -> bool {
+    (status.code(), status.message()) == map_node_error(&NodeError::NoLeader)
+}
+
 /// Returns the status with which the gRPC health service rejects an unknown service name.
 pub(super) fn unknown_service() -> Status {
     Status::new(Code::NotFound, "unknown service")
@@ -94,11 +99,19 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
         )),
         ApiError::ResponseTooLarge => Some((
             Code::ResourceExhausted,
-            "etcdserver: the response would exceed the limit of 2 GiB; read fewer keys",
+            "etcdserver: the response would exceed 2 GiB or the memory for responses (--response-memory-bytes); read fewer keys",
+        )),
+        ApiError::NoResponseMemory => Some((
+            Code::ResourceExhausted,
+            "etcdserver: the memory for responses (--response-memory-bytes) is in use; try again later, or read fewer keys",
         )),
         ApiError::AppliedResponseTooLarge => Some((
             Code::Unknown,
             "etcdserver: the write was applied, but its response exceeds 2 GiB or the free memory for responses",
+        )),
+        ApiError::NoAuthSpace => Some((
+            Code::ResourceExhausted,
+            "etcdserver: the users and roles would exceed an eighth of --quota-backend-bytes; delete some, or raise the quota",
         )),
         // `etcdctl snapshot save` repeats the call for ever after `Unavailable`.
         ApiError::BackupWithoutQuorum => Some((
@@ -128,6 +141,9 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
 /// The code is `Unknown`, because that is what etcd sends. etcd defines a more specific code, but never finds it: its
 /// table of codes lists the client library's version of this error, not the server's.
 const TOO_MANY_REQUESTS: GrpcCodeAndText = (Code::Unknown, "etcdserver: too many requests");
+
+const TXN_TOO_COSTLY: &str =
+    "etcdserver: the transaction would compare, read or copy more than 256 MiB; split it";
 
 fn map_request_error(error: RequestError) -> GrpcCodeAndText {
     let text = match error {
@@ -298,6 +314,7 @@ fn map_apply_error(error: &ApplyError) -> GrpcCodeAndText {
         | ApplyError::TooManyLearners
         | ApplyError::NotEnoughStarted => map_membership_error(error),
         ApplyError::NoSpace | ApplyError::Corrupt => map_alarm_error(error),
+        ApplyError::TxnTooCostly => (ResourceExhausted, TXN_TOO_COSTLY),
         ApplyError::Compacted => (
             OutOfRange,
             "etcdserver: mvcc: required revision has been compacted",

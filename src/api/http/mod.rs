@@ -5,6 +5,7 @@ mod clean_path;
 mod gateway;
 mod health;
 mod response;
+mod text_body;
 mod unread_body;
 mod v2;
 pub(super) mod waiting;

@@ -27,6 +27,10 @@ use tokio::time::Instant;
 /// the grants that the members have proposed and not applied yet.
 const GRANTED_BYTES_MAX: usize = 32 << 20;
 
+/// All users and roles may take this fraction of the quota, apart from the keys, so that full keys stop no administrator.
+const QUOTA_PER_AUTH_BYTE: usize = 8;
+const AUTH_BYTES_LIMIT_MIN: usize = 1 << 20;
+
 impl Api {
     pub(in crate::api) async fn auth_enable(
         &self,
@@ -240,11 +244,10 @@ impl Api {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view.state.user_get(&caller, &UserName(message.name))?;
         let roles = roles.into_iter().map(|role| role.0).collect();
-        let response = pb::AuthUserGetResponse {
+        Ok(pb::AuthUserGetResponse {
             header: Some(self.view_header(&view)),
             roles,
-        };
-        self.reserve_list(call, response)
+        })
     }
 
     pub(in crate::api) async fn user_list(
@@ -259,11 +262,10 @@ impl Api {
             .into_iter()
             .map(|user| user.0)
             .collect();
-        let response = pb::AuthUserListResponse {
+        Ok(pb::AuthUserListResponse {
             header: Some(self.view_header(&view)),
             users,
-        };
-        self.reserve_list(call, response)
+        })
     }
 
     pub(in crate::api) async fn role_get(
@@ -279,11 +281,10 @@ impl Api {
             .into_iter()
             .map(|permission| permission_to_pb(&permission))
             .collect();
-        let response = pb::AuthRoleGetResponse {
+        Ok(pb::AuthRoleGetResponse {
             header: Some(self.view_header(&view)),
             perm,
-        };
-        self.reserve_list(call, response)
+        })
     }
 
     pub(in crate::api) async fn role_list(
@@ -298,11 +299,10 @@ impl Api {
             .into_iter()
             .map(|role| role.0)
             .collect();
-        let response = pb::AuthRoleListResponse {
+        Ok(pb::AuthRoleListResponse {
             header: Some(self.view_header(&view)),
             roles,
-        };
-        self.reserve_list(call, response)
+        })
     }
 
     /// Proposes an auth change and returns the response header.
@@ -329,24 +329,33 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Rejects `op` if it is a grant that would take its role or user beyond [`GRANTED_BYTES_MAX`]. The check comes before
-    /// the proposal, because members of earlier releases would apply such a grant.
-    pub(super) async fn check_grant_size(
+    /// Rejects `op` if it would take its role or user beyond [`GRANTED_BYTES_MAX`], or all users and roles beyond their
+    /// share of the quota. The check comes before the proposal, because members of earlier releases would apply `op`.
+    pub(super) async fn check_auth_size(
         &self,
         call: &CallContext,
         caller: &Caller,
         op: &Op,
     ) -> Result<(), ApiError> {
-        let bytes_after = |state: &State| state.bytes_after_grant(op);
-        let Some(view) = self
-            .view_refusing_grant(bytes_after, call.deadline())
-            .await?
-        else {
+        let quota = usize::try_from(self.node.config().quota_bytes).unwrap_or(usize::MAX);
+        let total_max = (quota / QUOTA_PER_AUTH_BYTE).max(AUTH_BYTES_LIMIT_MIN);
+        let refusal = |state: &State| -> Option<ApiError> {
+            if state.bytes_after_grant(op) > Some(scaled(GRANTED_BYTES_MAX)) {
+                return Some(NodeError::TooLarge.into());
+            }
+            let total = state.auth_bytes_after(op, call.request_bytes);
+            (total > Some(total_max)).then_some(ApiError::NoAuthSpace)
+        };
+        if refusal(&self.node.view().state).is_none() {
+            return Ok(());
+        }
+        let view = self.node.linearizable_view(call.deadline()).await?;
+        let Some(error) = refusal(&view.state) else {
             return Ok(());
         };
         call.audit().decided_in(&view.state);
         view.state.permit(caller, op)?;
-        Err(NodeError::TooLarge.into())
+        Err(error)
     }
 
     /// Returns a linearizable view in which a grant exceeds [`GRANTED_BYTES_MAX`], or `None` if it fits. A grant that fits

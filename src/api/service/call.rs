@@ -3,11 +3,11 @@
 
 use super::error::ApiError;
 use super::owner::Owner;
+use super::response_budget::ResponseMemory;
 use super::token_validity::TokenValidity;
 use crate::audit::{AuditLog, CallAuditRecorder, ClientAddressAndProtocol};
-use crate::platform::{CommonName, ConnectionId, Share};
+use crate::platform::{CommonName, ConnectionId, Delivery};
 use crate::state::UserName;
-use bytes::Bytes;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -48,6 +48,10 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) client_deadline: Option<Instant>,
     pub(in crate::api) origin: ClientAddressAndProtocol,
     pub(in crate::api) connection: ConnectionId,
+    pub(in crate::api) delivery: Delivery,
+    pub(in crate::api) is_json: bool,
+    /// Whether the client can repeat the call at another member: see [`Redirectable`](crate::platform::Redirectable).
+    pub(in crate::api) is_redirectable: bool,
     /// Size of the request's message.
     pub(in crate::api) request_bytes: usize,
     /// Keeps the memory of the request reserved.
@@ -82,55 +86,15 @@ pub(in crate::api) struct CallContext {
     connection: ConnectionId,
     pub(super) request_bytes: usize,
     _memory: Option<Arc<dyn Send + Sync>>,
-    /// The memory for the response as it was measured, and for what the response of a write has beyond that.
-    response_memory: [OnceLock<Arc<Share<Owner>>>; 2],
-}
-
-/// Keeps the memory of a large response reserved.
-#[derive(Clone)]
-pub(in crate::api) struct ResponseMemory {
-    _shares: [Option<Arc<Share<Owner>>>; 2],
-}
-
-impl ResponseMemory {
-    /// Returns `data`, which keeps the memory reserved from now on.
-    pub(in crate::api) fn attached_to(&self, data: Bytes) -> Bytes {
-        struct ReservedData {
-            data: Bytes,
-            _memory: ResponseMemory,
-        }
-        impl AsRef<[u8]> for ReservedData {
-            fn as_ref(&self) -> &[u8] {
-                &self.data
-            }
-        }
-        Bytes::from_owner(ReservedData {
-            data,
-            _memory: self.clone(),
-        })
-    }
+    pub(super) delivery: Delivery,
+    pub(super) is_json: bool,
+    /// The reservation of the response. A call with a small response has none.
+    pub(in crate::api) response_memory: OnceLock<Arc<ResponseMemory>>,
+    /// Set once a log entry of the call has been applied.
+    pub(super) applied_write: OnceLock<()>,
 }
 
 impl CallContext {
-    pub(super) fn keep_response_memory(&self, share: Share<Owner>) {
-        // Only a lock call reads more than once, and its response is small.
-        if let Some(unused) = self.response_memory.iter().find(|it| it.get().is_none()) {
-            let _ = unused.set(Arc::new(share));
-        }
-    }
-
-    pub(super) fn reserved_response_bytes(&self) -> usize {
-        let shares = self.response_memory.iter().filter_map(OnceLock::get);
-        shares.map(|share| share.amount()).sum()
-    }
-
-    pub(in crate::api) fn response_memory(&self) -> Option<ResponseMemory> {
-        self.response_memory[0].get()?;
-        Some(ResponseMemory {
-            _shares: self.response_memory.each_ref().map(|it| it.get().cloned()),
-        })
-    }
-
     /// Returns the name of the RPC, such as `Range`.
     pub(super) fn rpc(&self) -> &'static str {
         self.rpc
@@ -238,7 +202,10 @@ impl CallContext {
             connection: metadata.connection,
             request_bytes: metadata.request_bytes,
             _memory: metadata.memory,
+            delivery: metadata.delivery,
+            is_json: metadata.is_json,
             response_memory: Default::default(),
+            applied_write: OnceLock::new(),
             user: OnceLock::new(),
             token_validity: OnceLock::new(),
             audit: audit.begin_call(rpc, metadata.origin),

@@ -95,12 +95,20 @@ pub(crate) enum ApiError {
     /// Hashing or verifying a password failed.
     #[error(transparent)]
     Password(#[from] PasswordHashingError),
-    /// The keys and values of the response would exceed the limit for one response.
-    #[error("the response is too large")]
+    /// The keys and values of the response would exceed the limit for one response, or the memory for all.
+    #[error(
+        "the response would exceed 2 GiB or the memory for responses (--response-memory-bytes)"
+    )]
     ResponseTooLarge,
+    /// Other responses have the memory that this one needs.
+    #[error("the memory for responses (--response-memory-bytes) is in use")]
+    NoResponseMemory,
     /// The write was applied, but its response has grown beyond a limit since it was measured.
     #[error("the response of an applied write is too large")]
     AppliedResponseTooLarge,
+    /// The users and roles have reached their limit.
+    #[error("the users and roles have reached their limit")]
+    NoAuthSpace,
     /// The member cannot tell whether a backup would have every acknowledged write.
     #[error("a backup needs a quorum")]
     BackupWithoutQuorum,

@@ -94,7 +94,12 @@ impl Api {
         };
         let _permit = self.limits.renewals.acquire().await;
         let first_turn = turn.filter(|_| own.is_none());
-        let result = self.lease_keep_alive(&call, request).await;
+        // The client can still renew its lease at another member.
+        let result = tokio::select! {
+            biased;
+            result = self.lease_keep_alive(&call, request) => result,
+            () = self.node.wait_until_left_behind() => Err(NodeError::Timeout.into()),
+        };
         match (first_turn, &result) {
             (Some(turn), Err(_)) => turn.forget(),
             (Some(_turn), Ok(_)) => {

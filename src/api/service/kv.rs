@@ -11,9 +11,7 @@ use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::{charge_reads, wait_for_reads};
-use crate::state::{
-    ApplyResponse as Applied, Caller, KvValueSource, Op, Range, RangeResult, ReturnedReads, Txn,
-};
+use crate::state::{ApplyResponse as Applied, Caller, KvValueSource, Op, Range, RangeResult, Txn};
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
@@ -63,9 +61,8 @@ impl Api {
         let large = tuning::large_deletion_keys();
         let is_large = view.state.keys_visited_by_range(range, large) >= large
             && view.state.permit_range(caller, range).is_ok();
-        let reads = || ReturnedReads::of_range(range);
         let read = |values: &dyn KvValueSource| view.state.range(caller, range, values);
-        let found = self.run_read((call, view), is_large, reads, read).await;
+        let found = self.run_read((call, view), is_large, read).await;
         let took = self.clock.mono().saturating_sub(began);
         if let Ok(found) = &found {
             assert!(
@@ -92,7 +89,7 @@ impl Api {
         let Applied::Put(prev_kv) = applied else {
             unreachable!("unexpected result for a put: {applied:?}")
         };
-        self.reserve_applied(call, response::put_response(header, prev_kv))
+        Ok(response::put_response(header, prev_kv))
     }
 
     pub(in crate::api) async fn delete_range(
@@ -110,7 +107,7 @@ impl Api {
         let Applied::DeleteRange(deleted) = applied else {
             unreachable!("unexpected result for a delete: {applied:?}")
         };
-        self.reserve_applied(call, response::delete_range_response(header, deleted))
+        Ok(response::delete_range_response(header, deleted))
     }
 
     pub(in crate::api) async fn txn(
@@ -133,9 +130,8 @@ impl Api {
             let large = tuning::large_deletion_keys();
             let is_large = view.state.keys_visited_by_txn(&txn, large) >= large
                 && view.state.permit_txn(&caller, &txn).is_ok();
-            let reads = || ReturnedReads::of_branches([&txn.success, &txn.failure]);
             let read = |values: &dyn KvValueSource| view.state.read_txn(&caller, &txn, values);
-            let done = self.run_read((call, &view), is_large, reads, read).await?;
+            let done = self.run_read((call, &view), is_large, read).await?;
             self.node.metrics().entries.transaction(&done);
             return Ok(response::txn_response(self.view_header(&view), done));
         }
@@ -148,7 +144,7 @@ impl Api {
         if done.lacks_reads() {
             return Err(ApiError::AppliedResponseTooLarge);
         }
-        self.reserve_applied(call, response::txn_response(header, done))
+        Ok(response::txn_response(header, done))
     }
 
     /// Compacts the key history up to a revision.

@@ -87,14 +87,13 @@ impl Api {
             ResolvedCaller { caller, view } = self.resolve_after_read_index(call, newer).await?;
             self.report_served(call, &view);
         };
-        let response = pb::LeaseTimeToLiveResponse {
+        Ok(pb::LeaseTimeToLiveResponse {
             header: Some(self.view_header(&view)),
             id: message.id,
             ttl,
             granted_ttl,
             keys,
-        };
-        self.reserve_list(call, response)
+        })
     }
 
     pub(in crate::api) async fn lease_leases(
@@ -105,11 +104,10 @@ impl Api {
         call.audit().describe(AuditedRequestResources::all_leases);
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let ids = view.state.lease_ids(&caller)?;
-        let response = pb::LeaseLeasesResponse {
+        Ok(pb::LeaseLeasesResponse {
             header: Some(self.view_header(&view)),
             leases: ids.into_iter().map(|id| pb::LeaseStatus { id }).collect(),
-        };
-        self.reserve_list(call, response)
+        })
     }
 
     /// Returns the remaining TTL of lease `id` in whole seconds. It is 0 for a lease that has expired but is not revoked

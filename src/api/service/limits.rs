@@ -1,14 +1,15 @@
 //! The limits that keep one client from starving the others. `docs/running.md` lists them.
 
 use super::owner::Owner;
+use super::response_budget::ResponseBudget;
 use crate::node::{NodeError, WritePermits};
 use crate::planted::{Bug, planted};
-use crate::platform::{OwnerSemaphores, Share, SharedLimit, scaled};
+use crate::platform::{OwnerSemaphores, Share, SharedLimit, memory_limit, scaled};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-/// Size up to which a request or response reserves no memory. The number of calls on a connection bounds such requests.
+/// Size up to which a request reserves no memory. The number of calls on a connection bounds such requests.
 pub(in crate::api) const SMALL_REQUEST_BYTES_MAX: usize = 32 << 10;
 
 /// Size of all large requests that are being received or executed, and of the writes that wait for their turn.
@@ -17,8 +18,9 @@ const REQUEST_BYTES_MAX: usize = 512 << 20;
 /// The same for clients without a valid credential while auth is enabled, which cannot take memory from users.
 const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 20;
 
-/// Size of all large responses that are being built or sent. One user can take enough for the largest.
-const ALL_RESPONSE_BYTES_MAX: usize = 2560 << 20;
+/// Multiples of the limits on requests and watches that the process's memory must have. With less, they are lowered.
+const MEMORY_PER_LIMIT: usize = 8;
+const MEMORY_PER_ANONYMOUS_LIMIT: usize = 32;
 
 /// Both limits on request bytes have room for at least this many requests of `--max-request-bytes`.
 const LARGEST_REQUESTS_MIN: usize = 8;
@@ -30,7 +32,7 @@ const WRITES_PER_OWNER_MAX: usize = 2048;
 /// Estimated memory of a waiting call, without its request.
 const WAITING_CALL_BYTES: usize = 8 << 10;
 
-/// Size of one owner's writes that are on their way through the log. Further writes wait, so that the writes of others
+/// Cost in bytes of one owner's writes that are on their way through the log. Further writes wait, so that the writes of others
 /// are not behind them. Small writes are bounded by [`WRITES_PER_OWNER_MAX`] instead.
 const PROPOSED_BYTES_PER_OWNER_MAX: usize = 8 << 20;
 const SMALL_WRITE_BYTES_MAX: usize = 1 << 10;
@@ -59,7 +61,7 @@ const BACKUPS_MAX: usize = 6;
 pub(super) struct ClientLimits {
     pub(super) request_bytes: Arc<SharedLimit<Owner>>,
     pub(super) anonymous_request_bytes: Arc<SharedLimit<Owner>>,
-    pub(super) response_bytes: Arc<SharedLimit<Owner>>,
+    pub(super) responses: Arc<ResponseBudget>,
     writes: Arc<Semaphore>,
     writes_by_owner: OwnerSemaphores<Owner>,
     proposed_bytes: OwnerSemaphores<Owner>,
@@ -77,13 +79,19 @@ pub(super) struct ClientLimits {
 }
 
 impl ClientLimits {
-    pub(super) fn new(max_request_bytes: usize) -> ClientLimits {
+    pub(super) fn new(max_request_bytes: usize, response_bytes: Option<usize>) -> ClientLimits {
+        let memory = memory_limit();
         let bytes_min = max_request_bytes.saturating_mul(LARGEST_REQUESTS_MIN);
-        let request_bytes = |bytes| SharedLimit::with_reserve(scaled(bytes).max(bytes_min));
+        let request_bytes = |bytes: usize, divisor: usize| {
+            SharedLimit::with_reserve(scaled(bytes.min(memory / divisor)).max(bytes_min))
+        };
         ClientLimits {
-            request_bytes: request_bytes(REQUEST_BYTES_MAX),
-            anonymous_request_bytes: request_bytes(ANONYMOUS_REQUEST_BYTES_MAX),
-            response_bytes: SharedLimit::with_reserve(scaled(ALL_RESPONSE_BYTES_MAX)),
+            request_bytes: request_bytes(REQUEST_BYTES_MAX, MEMORY_PER_LIMIT),
+            anonymous_request_bytes: request_bytes(
+                ANONYMOUS_REQUEST_BYTES_MAX,
+                MEMORY_PER_ANONYMOUS_LIMIT,
+            ),
+            responses: ResponseBudget::new(response_bytes),
             writes: Arc::new(Semaphore::new(scaled(WRITES_MAX))),
             writes_by_owner: OwnerSemaphores::new(scaled(WRITES_PER_OWNER_MAX)),
             proposed_bytes: OwnerSemaphores::new(scaled(PROPOSED_BYTES_PER_OWNER_MAX)),
@@ -91,7 +99,7 @@ impl ClientLimits {
             quota_alarm: Semaphore::new(1),
             renewals: Semaphore::new(scaled(RENEWALS_MAX)),
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
-            watch_bytes: SharedLimit::with_reserve(WATCH_BYTES_MAX),
+            watch_bytes: SharedLimit::with_reserve(WATCH_BYTES_MAX.min(memory / MEMORY_PER_LIMIT)),
             large_reads: Semaphore::new(LARGE_READS_MAX),
             large_reads_by_owner: OwnerSemaphores::new(LARGE_READS_PER_OWNER_MAX),
             watch_scans: SharedLimit::new(WATCH_SCANS_MAX),
@@ -108,7 +116,7 @@ impl ClientLimits {
                 "the limit on anonymous request bytes",
                 &self.anonymous_request_bytes,
             ),
-            ("the limit on response bytes", &self.response_bytes),
+            ("the limit on response bytes", &self.responses.limit),
             ("the limit on watches", &self.watch_bytes),
             ("the limit on administrators' backups", &self.admin_backups),
             ("the limit on other users' backups", &self.other_backups),
@@ -121,12 +129,12 @@ impl ClientLimits {
         }
     }
 
-    /// Waits until `owner` may propose a write of `bytes`. Only a grant that its caller may make counts as one, so that
-    /// other users cannot hold up an administrator.
+    /// Waits until `owner` may propose a write of `bytes`. Its `cost` also has the bytes that applying it loads. Only a grant
+    /// that its caller may make counts as one, so that other users cannot hold up an administrator.
     pub(super) async fn admit_write(
         &self,
         owner: Owner,
-        bytes: usize,
+        (bytes, cost): (usize, usize),
         is_grant: bool,
         deadline: Instant,
     ) -> Result<WritePermits, NodeError> {
@@ -135,8 +143,8 @@ impl ClientLimits {
         if is_grant {
             let bytes = bytes.min(scaled(PROPOSED_GRANT_BYTES_MAX));
             room = Some(take(Arc::clone(&self.proposed_grant_bytes), bytes).await?);
-        } else if bytes > SMALL_WRITE_BYTES_MAX {
-            let bytes = bytes.min(scaled(PROPOSED_BYTES_PER_OWNER_MAX));
+        } else if cost > SMALL_WRITE_BYTES_MAX {
+            let bytes = cost.min(scaled(PROPOSED_BYTES_PER_OWNER_MAX));
             room = Some(take(self.proposed_bytes.of(owner.clone()), bytes).await?);
         }
         let own = take(self.writes_by_owner.of(owner.clone()), 1).await?;

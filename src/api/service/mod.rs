@@ -20,6 +20,7 @@ mod metrics;
 pub(super) mod owner;
 mod queue;
 mod range_stream;
+pub(super) mod response_budget;
 mod response_memory;
 mod staleness;
 pub(super) mod startup;
@@ -41,7 +42,7 @@ use crate::platform::{
     BackgroundPool, Clock, TrafficCounters, WarningRateLimiter, WatchChannelReceiver,
 };
 use crate::state::{
-    ApplyError, ApplyResponse, Caller, Command, MemberOp, Op, ReturnedReads, planted_checks_early,
+    ApplyError, ApplyResponse, Caller, Command, MemberOp, Op, WriteReads, planted_checks_early,
 };
 use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
@@ -106,9 +107,10 @@ impl Api {
         node: Node,
         credentials: CredentialVerifiers,
         monitoring: MonitoringOptions,
+        response_memory_bytes: Option<usize>,
     ) -> Api {
         let api = Api {
-            limits: ClientLimits::new(node.config().max_request_bytes),
+            limits: ClientLimits::new(node.config().max_request_bytes, response_memory_bytes),
             node,
             passwords: credentials.passwords,
             jwt: credentials.jwt,
@@ -168,7 +170,10 @@ impl Api {
 
     /// Creates the context for a new call of `rpc`. The call's request timeout starts now.
     pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> CallContext {
-        let timeout = self.node.config().request_timeout();
+        let mut timeout = self.node.config().request_timeout();
+        if metadata.is_redirectable && !self.has_leader() {
+            timeout = Duration::ZERO;
+        }
         let call = CallContext::begin(rpc, metadata, timeout, &self.audit);
         self.report_received(call.id());
         call
@@ -230,8 +235,10 @@ impl Api {
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
         let is_denied = early_denial(&view, &caller, &op).is_some();
-        if let Some(reads) = ReturnedReads::of_write(&op) {
-            Box::pin(self.reserve_write_response((call, &view), (&caller, &op), reads)).await?;
+        let mut cost = call.request_bytes;
+        if let Some(reads) = WriteReads::of(&op) {
+            let loaded = self.reserve_write_response((call, &view), (&caller, &op), reads);
+            cost = cost.saturating_add(Box::pin(loaded).await?);
         }
         drop(view);
         if self.exceeds_quota(&op) {
@@ -241,7 +248,7 @@ impl Api {
         if is_denied {
             self.deny_early(call, &caller, &op).await?;
         }
-        let permits = self.admit_op(call, &caller, &op).await?;
+        let permits = self.admit_op(call, &caller, &op, cost).await?;
         // The proposal releases its permits before the next grant can see its effect.
         let _room = permits.as_ref().map(|(room, _)| room.clone());
         window::pass_in_call(
@@ -270,6 +277,7 @@ impl Api {
             outcome => outcome?,
         };
         outcome.note_in(call.audit());
+        call.applied_write.get_or_init(|| ());
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {
             // Report that the token is invalid. Otherwise the client would never log in again.
@@ -280,12 +288,13 @@ impl Api {
         }
     }
 
-    /// Waits until the limits on writes have room for `op`, and checks the size of a grant.
+    /// Waits until the limits on writes have room for `op`, which has the `cost` in bytes, and checks the size of users and roles.
     async fn admit_op(
         &self,
         call: &CallContext,
         caller: &Caller,
         op: &Op,
+        cost: usize,
     ) -> Result<Option<WritePermits>, ApiError> {
         // Renewals have limits of their own. A rejection would end the stream, with all its leases.
         if let Op::LeaseRenew(_) = op {
@@ -296,11 +305,11 @@ impl Api {
         let (owner, bytes) = (call.owner(), call.request_bytes);
         let permits = self
             .limits
-            .admit_write(owner, bytes, is_permitted_grant, call.deadline())
+            .admit_write(owner, (bytes, cost), is_permitted_grant, call.deadline())
             .await?;
-        if is_grant {
+        if is_grant || matches!(op, Op::UserAdd(_) | Op::RoleAdd(_)) {
             // This follows the wait for the permits, so that it sees the earlier grants.
-            Box::pin(self.check_grant_size(call, caller, op)).await?;
+            Box::pin(self.check_auth_size(call, caller, op)).await?;
         }
         Ok(Some(permits))
     }

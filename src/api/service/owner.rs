@@ -8,6 +8,8 @@ use crate::state::UserName;
 pub(in crate::api) enum Owner {
     User(UserName),
     Connection(ConnectionId),
+    /// All clients of the v2 API, so that its guests cannot take more from the users of v3 than one user can.
+    V2,
 }
 
 impl Owner {

@@ -9,6 +9,7 @@ use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::kv::RangeOrReadOnlyTxn;
+use super::response_budget::ResponseMemory;
 use super::stream_access::StreamAccess;
 use super::validate;
 #[cfg(simulated)]
@@ -16,10 +17,11 @@ use crate::hold::{self, HoldPoint};
 use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::charge_reads;
-use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult, State};
+use crate::state::{Caller, KEY_BYTES, KeyAndRangeEnd, KeyValue, Range, RangeResult, State};
 use crate::tuning;
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
+use std::sync::Arc;
 
 /// The remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct RangeResponseChunks {
@@ -35,6 +37,9 @@ pub(in crate::api) struct RangeResponseChunks {
     keys_only: bool,
     /// The keys that have not been sent to the client yet. Their values are not loaded until the keys are sent.
     keys: std::vec::IntoIter<KeyValue>,
+    /// The reservation for the keys, and for the largest chunk so far.
+    memory: Arc<ResponseMemory>,
+    key_bytes: usize,
     /// Template for the last chunk of the response. It holds the fields that no earlier chunk carries: `header`,
     /// `count` and `more`.
     last_chunk: Option<pb::RangeResponse>,
@@ -89,6 +94,8 @@ impl Api {
             first_chunk: None,
             revision,
             keys_only,
+            memory: Arc::clone(self.response_memory(call)),
+            key_bytes: kvs.iter().map(|kv| KEY_BYTES + kv.key.len()).sum(),
             keys: kvs.into_iter(),
         };
         chunks.first_chunk = chunks.read_chunk(&view)?;
@@ -117,6 +124,7 @@ impl RangeResponseChunks {
         {
             let kv = self.with_value(key, view)?;
             bytes += kv.key.len() + kv.value.len();
+            self.memory.grow_to(self.key_bytes + bytes)?;
             kvs.push(key_value(kv));
         }
         charge_reads(self.node.member_id(), kvs.len());

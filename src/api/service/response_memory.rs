@@ -1,114 +1,122 @@
-//! Limits the size of one response, and the memory of all large responses until their clients have read them.
+//! Reserves the memory of responses: for a read as it loads keys, for a write before it is proposed, and for any other
+//! response once it is built.
 
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
-use super::limits::{SMALL_REQUEST_BYTES_MAX, acquire};
+use super::owner::Owner;
+use super::response_budget::{ResponseMemory, SMALL_RESPONSE_BYTES_MAX};
 use crate::node::ReadView;
-use crate::platform::{blocking, scaled};
+use crate::platform::{Delivery, blocking, scaled};
 use crate::state::{
-    Caller, KvReadRejectionOrFailure, KvValueSource, MeteredValues, Op, RESPONSE_BYTES_MAX,
-    ReturnedReads,
+    ByteUse, Caller, KvReadRejectionOrFailure, KvValueSource, MeteredValues, Op,
+    RESPONSE_BYTES_MAX, WriteCost, WriteReads,
 };
 use crate::tuning;
+use std::cell::Cell;
+use std::sync::Arc;
 
-/// Size up to which a response is built before its memory is reserved. A larger one is measured first, which reads its
-/// values twice.
-const UNMEASURED_BYTES_MAX: usize = 64 << 20;
-
-/// Size up to which the response of a write is measured on a worker of the runtime.
-const INLINE_BYTES_MAX: usize = 1 << 20;
+/// Bytes that a read may load on a worker of the runtime. A larger read begins again beside the calls.
+const INLINE_BYTES_MAX: usize = 16 << 20;
 
 impl Api {
-    /// Runs `read` on `view`, and reserves the memory of its response. `is_large` says whether it visits many keys.
+    /// Runs `read` on `view`, and reserves the memory of what it loads. `is_large` says whether it visits many keys.
     pub(super) async fn run_read<T>(
         &self,
         (call, view): (&CallContext, &ReadView),
         is_large: bool,
-        reads: impl FnOnce() -> ReturnedReads,
         read: impl Fn(&dyn KvValueSource) -> Result<T, KvReadRejectionOrFailure>,
     ) -> Result<T, ApiError> {
-        let metered = || {
-            let values = MeteredValues::new(&view.values, scaled(UNMEASURED_BYTES_MAX));
-            let result = read(&values);
-            values.bytes().map(|bytes| (result, bytes))
+        // Returns `None` if the read loads more than `limit`.
+        let read_up_to = |limit: usize| {
+            let loaded = Cell::new(0);
+            let kept = Cell::new(0);
+            let refusal = Cell::new(None);
+            let admit = |bytes, usage| {
+                loaded.update(|loaded| loaded + bytes);
+                kept.update(|kept| kept + if usage == ByteUse::Kept { bytes } else { 0 });
+                let reserved = self.reserve_response(call, kept.get());
+                reserved.map_err(|error| refusal.set(Some(error))).is_ok() && loaded.get() <= limit
+            };
+            let result = read(&MeteredValues::new(&view.values, &admit));
+            match refusal.take() {
+                Some(error) => {
+                    self.response_memory(call).release();
+                    Some(Err(error))
+                }
+                None => (loaded.get() <= limit).then(|| Ok(result?)),
+            }
         };
-        if let Some((result, bytes)) = self.run_beside_calls(call, is_large, metered).await {
-            let response = result?;
-            return self.reserve_response(call, Some(bytes)).map(|()| response);
+        if !is_large && let Some(result) = read_up_to(scaled(INLINE_BYTES_MAX)) {
+            return result;
         }
-        let measured = || {
-            self.reserve_response(call, measure(view, &reads()))?;
-            Ok(read(&view.values)?)
-        };
-        self.run_beside_calls(call, true, measured).await
+        let result = self.run_beside_calls(call, true, || read_up_to(usize::MAX));
+        result.await.expect("the read has no limit")
     }
 
     /// Reserves the memory for the keys that the write `op` would return in `view`, unless `caller` may not make it.
+    /// Returns the bytes that each member would load to apply it.
     pub(super) async fn reserve_write_response(
         &self,
         (call, view): (&CallContext, &ReadView),
         (caller, op): (&Caller, &Op),
-        reads: ReturnedReads,
-    ) -> Result<(), ApiError> {
-        let size_in = async |view: &ReadView| {
+        reads: WriteReads,
+    ) -> Result<usize, ApiError> {
+        let reserve_in = async |view: &ReadView| {
             if view.state.permit(caller, op).is_err() {
-                return Some(0);
+                return Ok(0);
             }
             let large = tuning::large_deletion_keys();
             let visited = reads
                 .ranges()
                 .map(|it| 1 + view.state.keys_visited_by_range(it, large));
-            let inline = (visited.sum::<usize>() < large).then(|| {
-                view.state
-                    .response_bytes(&reads, &view.values, INLINE_BYTES_MAX)
-            });
-            match inline.flatten() {
-                Some(bytes) => Some(bytes),
-                None => {
-                    self.run_beside_calls(call, true, || measure(view, &reads))
-                        .await
-                }
-            }
+            let is_large = visited.sum::<usize>() >= large;
+            let measure = || (view.state).write_cost(&reads, &view.values, RESPONSE_BYTES_MAX);
+            let WriteCost { returned, loaded } =
+                self.run_beside_calls(call, is_large, measure).await;
+            self.reserve_response(call, returned).map(|()| loaded)
         };
-        let mut bytes = size_in(view).await;
-        if bytes.is_none() {
+        match reserve_in(view).await {
             // The refusal says something about the keys, so it must not rest on old permissions.
-            bytes = size_in(&*self.node.linearizable_view(call.deadline()).await?).await;
+            Err(_) => reserve_in(&*self.node.linearizable_view(call.deadline()).await?).await,
+            reserved => reserved,
         }
-        self.reserve_response(call, bytes)
     }
 
-    /// Reserves what the response of an applied write has beyond its measured size. A transaction may have read its own
-    /// puts, and the keys or the caller's permissions may have changed.
-    pub(super) fn reserve_applied<R: prost::Message>(
+    /// Reserves what a built response of `bytes` has beyond its reservation. A transaction may have read its own puts,
+    /// and the keys or the caller's permissions may have changed since it was measured.
+    pub(in crate::api) fn reserve_built(
         &self,
         call: &CallContext,
-        response: R,
-    ) -> Result<R, ApiError> {
-        let unreserved = (response.encoded_len()).saturating_sub(call.reserved_response_bytes());
-        self.reserve_response(call, Some(unreserved))
-            .map_err(|_| ApiError::AppliedResponseTooLarge)?;
-        Ok(response)
-    }
-
-    /// Reserves the memory of a built response that lists leases, their keys, users, roles or permissions.
-    pub(super) fn reserve_list<R: prost::Message>(
-        &self,
-        call: &CallContext,
-        response: R,
-    ) -> Result<R, ApiError> {
-        self.reserve_response(call, Some(response.encoded_len()))?;
-        Ok(response)
-    }
-
-    /// `bytes` is `None` for a response beyond the limit.
-    fn reserve_response(&self, call: &CallContext, bytes: Option<usize>) -> Result<(), ApiError> {
-        let bytes = bytes.ok_or(ApiError::ResponseTooLarge)?;
-        if bytes > SMALL_REQUEST_BYTES_MAX {
-            call.keep_response_memory(acquire(&self.limits.response_bytes, call.owner(), bytes)?);
+        bytes: usize,
+    ) -> Result<(), ApiError> {
+        let reserved = self.reserve_response(call, bytes);
+        if call.applied_write.get().is_some() {
+            return reserved.map_err(|_| ApiError::AppliedResponseTooLarge);
         }
-        Ok(())
+        reserved
+    }
+
+    /// Returns the reservation of `call`. Call it after the caller has been identified.
+    pub(super) fn response_memory<'c>(&self, call: &'c CallContext) -> &'c Arc<ResponseMemory> {
+        (call.response_memory).get_or_init(|| Arc::new(self.new_response_memory(call)))
+    }
+
+    /// Returns a further reservation for the client of `call`.
+    pub(super) fn new_response_memory(&self, call: &CallContext) -> ResponseMemory {
+        (self.limits.responses).open(call.owner(), call.delivery.clone(), call.is_json)
+    }
+
+    /// Returns a reservation for a response of the v2 API.
+    pub(in crate::api) fn v2_response_memory(&self, delivery: Delivery) -> ResponseMemory {
+        self.limits.responses.open(Owner::V2, delivery, true)
+    }
+
+    fn reserve_response(&self, call: &CallContext, bytes: usize) -> Result<(), ApiError> {
+        if bytes <= SMALL_RESPONSE_BYTES_MAX {
+            return Ok(());
+        }
+        self.response_memory(call).grow_to(bytes)
     }
 
     /// Runs `read`. A large read must not occupy a worker of the runtime, because the workers also serve the peers.
@@ -126,9 +134,4 @@ impl Api {
         let _permits = (own.acquire().await, self.limits.large_reads.acquire().await);
         blocking(read)
     }
-}
-
-fn measure(view: &ReadView, reads: &ReturnedReads) -> Option<usize> {
-    view.state
-        .response_bytes(reads, &view.values, scaled(RESPONSE_BYTES_MAX))
 }

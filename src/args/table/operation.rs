@@ -34,6 +34,7 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     renamed("experimental-bootstrap-defrag-threshold-megabytes", SINCE_5, "bootstrap-defrag-threshold-megabytes"),
     supported("max-txn-ops", ALL, Count),
     supported("max-request-bytes", ALL, Count),
+    supported("response-memory-bytes", GATEHOUSE_ONLY, Count),
     supported("max-concurrent-streams", ALL, Count).with_zero_as_default(),
     ignored("grpc-keepalive-min-time", ALL, Duration, &["5s"], "clients may send pings as often as they like"),
     supported("grpc-keepalive-interval", ALL, Duration),

@@ -193,6 +193,7 @@ impl CorruptionChecker {
     async fn request_digest(&self, addresses: Vec<String>, index: u64) -> Option<u64> {
         let config = self.node.config();
         let mut request = tonic::Request::new(DigestRequest {
+            wants_leases: false,
             cluster_id: config.cluster_id,
             index,
         });

@@ -19,7 +19,11 @@ impl StoredValueScan {
         for _ in 0..reads {
             // Each read has its own view, because an old one would keep the store from reusing space.
             let (view, from) = (node.view(), self.next_revision);
-            let read = move || view.values.changes(from, last, |_| true).map(|read| read.1);
+            let read = move || {
+                view.values
+                    .changes(from, last, |_| true, &|_| false)
+                    .map(|read| read.1)
+            };
             let Ok(Ok(next)) = self.background.run(read).await else {
                 return false;
             };

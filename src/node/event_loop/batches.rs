@@ -7,40 +7,60 @@ use crate::node::peer::background_heartbeats::BackgroundHeartbeats;
 use crate::platform::charge_apply;
 use crate::tuning;
 use raft::eraftpb::Entry;
+use std::sync::OnceLock;
+
+/// Loaded bytes that take as long as one row in a simulation.
+const BYTES_PER_ROW: usize = 64 << 10;
 
 impl EventLoop {
     /// Applies the `committed` entries, and publishes their results.
     pub(super) async fn apply(&mut self, mut committed: &[Entry]) -> Result<(), MemberError> {
+        // Entries that load much end their batches, so these heartbeats span all of them.
+        let loading = OnceLock::new();
         loop {
-            committed = &committed[self.apply_batch(committed).await?..];
+            committed = &committed[self.apply_batch(committed, &loading).await?..];
             if committed.is_empty() {
+                self.end_long_step(loading.into_inner());
                 return Ok(());
             }
         }
     }
 
     /// Applies and publishes the first of the `committed` entries, and returns their number.
-    async fn apply_batch(&mut self, committed: &[Entry]) -> Result<usize, MemberError> {
+    async fn apply_batch(
+        &mut self,
+        committed: &[Entry],
+        loading: &OnceLock<BackgroundHeartbeats>,
+    ) -> Result<usize, MemberError> {
         let (term, leader) = (self.raft.raft.term, self.raft.raft.leader_id);
         let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
         let observer = self.observer.as_ref();
         let mut heartbeats = None;
-        let results = self
-            .applier
-            .apply(committed, log, proposals, observer, || {
-                heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
-            })?;
+        let announce = || {
+            self.stall.stop();
+            heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
+        };
+        let keep_loading = || {
+            self.stall.stop();
+            loading.get_or_init(|| self.peers.send_heartbeats_in_background(term, leader));
+        };
+        let results =
+            (self.applier).apply(committed, log, proposals, observer, announce, keep_loading)?;
         assert!(
             results.is_large_deletion == heartbeats.is_some(),
             "heartbeats must continue during a large deletion"
         );
         // A denied deletion must not postpone the expiry of leases.
-        heartbeats.take_if(|_| results.keys_visited < tuning::large_deletion_keys());
+        if (heartbeats.take_if(|_| results.keys_visited < tuning::large_deletion_keys())).is_some()
+        {
+            self.stall.start();
+        }
         let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
         self.deferred
             .sweeper
             .count_written(&self.applier.state, rows);
-        charge_apply(self.raft.raft.id, rows + results.rows_read).await;
+        let rows_read = results.rows_read + results.loaded_bytes / BYTES_PER_ROW;
+        charge_apply(self.raft.raft.id, rows + rows_read).await;
         // Only deleted keys take long to publish.
         if heartbeats.is_some() && !has_deleted_many_keys(&results) {
             self.end_long_step(heartbeats.take());
@@ -65,12 +85,13 @@ impl EventLoop {
         let Some(duration) = heartbeats.map(BackgroundHeartbeats::stop) else {
             return;
         };
+        self.stall.start();
         self.lease_keeper.member_was_busy(duration);
         if duration > SLOW_APPLY {
             let ms = duration.as_millis();
             tracing::warn!(
                 ms,
-                "calls had to wait for a large deletion or the end of a defragmentation"
+                "calls had to wait for a large deletion, a costly transaction or the end of a defragmentation"
             );
         }
     }

@@ -175,6 +175,9 @@ impl EventLoop {
             Ok(is_long) => is_long.then(|| self.peers.send_heartbeats_in_background(term, leader)),
             Err(cause) => return Ok(DefragmentPhase::Failed(cause.into())),
         };
+        if heartbeats.is_some() {
+            self.stall.stop();
+        }
         let next = self.switch_to_copy(copy).await;
         self.end_long_step(heartbeats);
         next

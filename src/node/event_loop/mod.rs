@@ -30,6 +30,7 @@ use super::peer::background_heartbeats::follower_busy_time;
 use super::peer::guard;
 use super::proposal::ProposalTracker;
 use super::snapshot::inbox::SnapshotInbox;
+use super::stall::StallTimer;
 use super::ticker::RaftTicker;
 use super::token::TokenLifetimeManager;
 use super::versions::keeper::ClusterVersionUpgrader;
@@ -55,6 +56,7 @@ pub(super) struct EventLoop {
     pub(super) barriers: ReadIndexBatcher,
     pub(super) inbox: SnapshotInbox,
     pub(super) peers: PeerTransport,
+    pub(super) stall: Arc<StallTimer>,
     pub(super) ticker: RaftTicker,
     pub(super) token_keeper: TokenLifetimeManager,
     pub(super) lease_keeper: LeaseExpirer,
@@ -134,7 +136,9 @@ impl EventLoop {
         let mut events = Vec::with_capacity(tuning::events_per_wake());
         let mut progress = self.progress();
         loop {
+            self.stall.stop();
             self.wait(&mut events).await;
+            self.stall.start();
             wait_for_reads(self.raft.raft.id).await;
             self.check_readers()?;
             for event in events.drain(..) {
@@ -316,9 +320,13 @@ impl EventLoop {
                     || !pending.contains_key(&message.entries[0].data[..]),
                 "every ReadIndex request must have a context of its own"
             );
+            let (sender, term) = (message.from, message.term);
             // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
                 tracing::debug!(%reason, "raft rejected a message");
+            }
+            if (sender, term) == (self.raft.raft.leader_id, self.raft.raft.term) {
+                self.lease_keeper.leader_seen(term);
             }
         }
         self.check_log()
@@ -419,7 +427,8 @@ impl EventLoop {
         self.lease_keeper.applied(results.leases, index);
         if results.term_began {
             let first = self.status.borrow().applied_index + 1;
-            self.lease_keeper.term_began(first..=index);
+            self.lease_keeper
+                .term_began(first..=index, results.term_start_index);
         }
         if results.members_changed {
             let closed = self.peers.set_members(self.applier.state.members());

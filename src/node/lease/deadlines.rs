@@ -14,8 +14,11 @@ pub(in crate::node) struct LeaseDeadlines {
     /// Deadline and id of each lease, ordered by deadline.
     order: BTreeSet<(Duration, i64)>,
     postponed_until: Duration,
-    /// The last time at which the grace of an election certainly began.
-    grace_began: Option<Duration>,
+    /// The last time at which the grace of an election certainly began, and the first renewal that got it.
+    grace_began: Option<(Duration, u64)>,
+    /// Index of the first entry of the latest applied term, or 0 if that is unknown. A lease whose renewal is older has had
+    /// its grace.
+    pub(super) term_start_index: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +39,7 @@ pub(in crate::node) struct ExpiredLease {
 impl LeaseDeadlines {
     /// Rebuilds the lease deadlines after a restart or after a snapshot has been installed. The member does not know
     /// when each lease was last renewed. Each lease therefore gets the remaining time that its last checkpoint
-    /// recorded, or its full TTL if there is no checkpoint.
+    /// recorded, or its full TTL if there is no checkpoint. It may also have got a grace since.
     pub(in crate::node) fn restore(
         now: Duration,
         leases: BTreeMap<i64, LeaseRecord>,
@@ -46,6 +49,7 @@ impl LeaseDeadlines {
         for (id, record) in leases {
             deadlines.applied(now, id, Some(record), Some(applied_index));
         }
+        deadlines.extend(now, Duration::ZERO, Some(applied_index));
         deadlines
     }
 
@@ -80,19 +84,19 @@ impl LeaseDeadlines {
         self.set(id, lease);
     }
 
-    /// Shortens the deadline of lease `id` to a peer's `deadline`, if it is still the one that was set late at `index`.
+    /// Shortens the deadline of lease `id` to a peer's `deadline`, if it was set late at `index` or before.
     pub(super) fn adopt(&mut self, id: i64, index: u64, deadline: Duration) {
         if let Some(lease) = self.get(id)
-            && lease.set_late_at == Some(index)
+            && lease.set_late_at.is_some_and(|set_at| set_at <= index)
         {
             self.shorten(id, lease, deadline);
         }
     }
 
-    /// Marks the deadline of lease `id` as accurate, if it is still the one that was set late at `index`.
+    /// Marks the deadline of lease `id` as accurate, if it was set late at `index` or before.
     pub(super) fn confirm(&mut self, id: i64, index: u64) {
         if let Some(lease) = self.leases.get_mut(&id) {
-            lease.set_late_at.take_if(|set_at| *set_at == index);
+            lease.set_late_at.take_if(|set_at| *set_at <= index);
         }
     }
 
@@ -110,14 +114,26 @@ impl LeaseDeadlines {
         }
     }
 
-    /// Gives every lease at least its grace, counted from `now`. `set_late_at` is the applied index if the leader may
-    /// have done so long ago.
-    pub(in crate::node) fn extend(&mut self, now: Duration, set_late_at: Option<u64>) {
+    /// Gives every lease at least its grace, counted from `now`. A lease that has had one since its renewal gains at most
+    /// the time `without_leader`. `set_late_at` is the applied index if the leader may have done so long ago.
+    pub(in crate::node) fn extend(
+        &mut self,
+        now: Duration,
+        without_leader: Duration,
+        set_late_at: Option<u64>,
+    ) {
         if set_late_at.is_none() {
-            self.grace_began = Some(now);
+            self.grace_began = Some((now, self.term_start_index));
         }
         for lease in self.leases.values_mut() {
             let earliest = now + election_grace(&lease.record);
+            if lease.record.renewed_index < self.term_start_index {
+                lease.deadline = lease
+                    .deadline
+                    .max(earliest.min(lease.deadline + without_leader));
+                lease.set_late_at = lease.set_late_at.max(set_late_at);
+                continue;
+            }
             if lease.deadline <= earliest {
                 (lease.deadline, lease.set_late_at) = (earliest, set_late_at);
             }
@@ -158,6 +174,10 @@ impl LeaseDeadlines {
         self.leases.get(&id).copied()
     }
 
+    pub(super) fn all(&self) -> impl Iterator<Item = (i64, &TrackedLease)> {
+        self.leases.iter().map(|(id, lease)| (*id, lease))
+    }
+
     pub(super) fn records(&self) -> impl Iterator<Item = (i64, LeaseRecord)> {
         self.leases.iter().map(|(id, lease)| (*id, lease.record))
     }
@@ -192,9 +212,8 @@ impl LeaseDeadlines {
 
     /// Shortens the deadline of `lease` to `latest`, but not to before the end of a postponement or a grace.
     fn shorten(&mut self, id: i64, mut lease: TrackedLease, latest: Duration) {
-        let grace_end = self
-            .grace_began
-            .map(|at| at + election_grace(&lease.record));
+        let grace = (self.grace_began).filter(|(_, first)| lease.record.renewed_index >= *first);
+        let grace_end = grace.map(|(at, _)| at + election_grace(&lease.record));
         let earliest = self.postponed_until.max(grace_end.unwrap_or_default());
         lease.deadline = lease.deadline.min(latest.max(earliest));
         self.set(id, lease);
@@ -319,11 +338,25 @@ mod tests {
             deadlines.applied(seconds(0), id, record(ttl, 0, 1), Some(1));
         }
         let left = |it: &LeaseDeadlines| [7, 8, 9].map(|id| it.remaining_time(seconds(50), id));
-        deadlines.extend(seconds(50), None);
+        deadlines.extend(seconds(50), seconds(2), None);
         assert_eq!(left(&deadlines), [10, 60, 150].map(|it| Some(seconds(it))));
         // A peer may not have heard of the election yet.
         deadlines.adopt(9, 1, seconds(70));
         assert_eq!(left(&deadlines), [10, 60, 60].map(|it| Some(seconds(it))));
+    }
+
+    #[test]
+    fn second_election_since_a_renewal_adds_only_the_time_without_a_leader() {
+        let mut deadlines = LeaseDeadlines::default();
+        for (id, renewed_index) in [(7, 4), (8, 6)] {
+            deadlines.applied(seconds(0), id, record(10, 0, renewed_index), None);
+        }
+        deadlines.term_start_index = 5;
+        for (now, without_leader, expected) in [(6, 2, [6, 10]), (7, 30, [10, 10])] {
+            deadlines.extend(seconds(now), seconds(without_leader), None);
+            let left = [7, 8].map(|id| deadlines.remaining_time(seconds(now), id));
+            assert_eq!(left, expected.map(|it| Some(seconds(it))));
+        }
     }
 
     #[test]

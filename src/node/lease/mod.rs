@@ -2,7 +2,8 @@
 //! applied, the state machine ignores it if the lease has been renewed in the meantime.
 //!
 //! A new leader continues the countdown, or frequent elections would keep a lease alive for ever. Clients could not renew
-//! their leases while there was no leader, so it gives each at least a minute or its full TTL, whichever is less. The leader
+//! their leases while there was no leader, so it gives each at least a minute or its full TTL, whichever is less. A lease
+//! gets that only once between two renewals, and after that only the time without a leader. The leader
 //! records the remaining time of long leases in the log, so that a restart does not reset them either.
 
 pub(in crate::node) mod deadlines;
@@ -27,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::{Notify, Semaphore};
 
 /// Maximum number of lease expiry proposals that may be pending at the same time. If more leases have expired, they
 /// wait for the next tick.
@@ -48,6 +50,9 @@ const UNAPPLIED_BYTES_MAX: u64 = 8 << 20;
 pub(in crate::node) struct SharedLeaseDeadlines {
     clock: Clock,
     deadlines: Mutex<LeaseDeadlines>,
+    set_late: Notify,
+    /// Held while the peers are asked for their deadlines.
+    pub(in crate::node) correction: Semaphore,
 }
 
 impl SharedLeaseDeadlines {
@@ -58,7 +63,14 @@ impl SharedLeaseDeadlines {
             state.leases(),
             applied,
         ));
-        SharedLeaseDeadlines { clock, deadlines }
+        let set_late = Notify::new();
+        set_late.notify_one();
+        SharedLeaseDeadlines {
+            clock,
+            deadlines,
+            set_late,
+            correction: Semaphore::new(1),
+        }
     }
 
     /// Returns the granted TTL of lease `id` in seconds and its remaining time by this member's clock, or `None` if the
@@ -100,6 +112,10 @@ pub(in crate::node) struct LeaseExpirer {
     v2_expiry: Option<InternalProposalHandle>,
     busy_periods: BusyPeriods,
     last_tick: Duration,
+    /// The latest term in which this member has had a leader, and the last time at which it had.
+    last_led: (u64, Duration),
+    /// Time without a leader that the leases have not got yet.
+    without_leader: Duration,
 }
 
 impl LeaseExpirer {
@@ -126,6 +142,8 @@ impl LeaseExpirer {
                 config.request_timeout(),
             ),
             last_tick: Duration::ZERO,
+            last_led: (0, Duration::ZERO),
+            without_leader: Duration::ZERO,
         }
     }
 
@@ -139,22 +157,33 @@ impl LeaseExpirer {
         self.leader_term = term;
         self.expiries.clear();
         (self.checkpoint_index, self.v2_expiry) = (0, None);
-        if term.is_some() {
+        if let Some(term) = term {
+            self.leader_seen(term);
             self.extend_leases(None);
             let earliest = self.clock.clock.mono() + self.election_timeout;
             self.clock.deadlines().postpone_until(earliest);
         }
     }
 
-    /// Gives every lease the grace of a new leader, if this member is a follower. Call this
-    /// when the entries at `indexes`, which the member has applied, include the first one of a new raft term.
+    /// Records that the leader of `term`, which may be this member, is alive.
+    pub(in crate::node) fn leader_seen(&mut self, term: u64) {
+        let now = self.clock.clock.mono();
+        let (earlier_term, seen) = std::mem::replace(&mut self.last_led, (term, now));
+        if earlier_term != term && earlier_term != 0 {
+            self.without_leader += now.saturating_sub(seen);
+        }
+    }
+
+    /// Gives every lease the grace of a new leader, if this member is a follower. Call this when the entries at `indexes`,
+    /// which the member has applied, include the first one of a new raft term. Its index is `start`, or 0 in a snapshot.
     ///
     /// The new leader extends its lease deadlines in the same way. A follower must match it, because a follower that
     /// does not lag answers LeaseTimeToLive from its own deadlines.
-    pub(in crate::node) fn term_began(&mut self, indexes: RangeInclusive<u64>) {
+    pub(in crate::node) fn term_began(&mut self, indexes: RangeInclusive<u64>, start: u64) {
         if self.leader_term.is_none() {
             self.extend_leases((*indexes.start() <= self.late_index).then_some(*indexes.end()));
         }
+        self.clock.deadlines().term_start_index = start;
     }
 
     pub(in crate::node) fn is_idle(&self) -> bool {
@@ -177,11 +206,14 @@ impl LeaseExpirer {
         );
     }
 
-    fn extend_leases(&self, set_late_at: Option<u64>) {
+    fn extend_leases(&mut self, set_late_at: Option<u64>) {
+        let without_leader = std::mem::take(&mut self.without_leader);
         if !self.skips_grace {
-            self.clock
-                .deadlines()
-                .extend(self.clock.clock.mono(), set_late_at);
+            let now = self.clock.clock.mono();
+            (self.clock.deadlines()).extend(now, without_leader, set_late_at);
+        }
+        if set_late_at.is_some() {
+            self.clock.set_late.notify_one();
         }
     }
 
@@ -199,6 +231,9 @@ impl LeaseExpirer {
         let mut deadlines = self.clock.deadlines();
         for (id, record) in changes {
             let is_late = record.is_some_and(|record| record.renewed_index <= self.late_index);
+            if is_late {
+                self.clock.set_late.notify_one();
+            }
             deadlines.applied(now, id, record, is_late.then_some(index));
             deadlines.follow_checkpoint(now, id, self.late_index);
         }
@@ -225,6 +260,7 @@ impl LeaseExpirer {
         let (now, applied) = (self.clock.clock.mono(), state.meta().applied_index);
         *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases(), applied);
         self.late_index = self.late_index.max(applied);
+        self.clock.set_late.notify_one();
     }
 
     /// Records that this member or a follower has been unable to process renewals for the last `duration`. Leases and
@@ -242,9 +278,10 @@ impl LeaseExpirer {
         if last_tick + self.election_timeout < now {
             cutoff = cutoff.min(last_tick);
         }
-        if self.leader_term.is_none() {
+        let Some(term) = self.leader_term else {
             return Vec::new();
-        }
+        };
+        self.leader_seen(term);
         let mut proposals = self.expire(cutoff);
         proposals.extend(self.expire_v2_keys(state.v2(), now - cutoff));
         assert!(

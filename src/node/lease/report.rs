@@ -1,66 +1,67 @@
-//! The lease deadlines that members report to each other. They travel in the metadata of the `Digest` call, which
-//! waits for an applied index. Older builds ignore them.
+//! The lease deadlines that members report to each other. They travel in the response of the `Digest` call, which
+//! waits for an applied index.
 
 use super::SharedLeaseDeadlines;
-use prost::Message;
+use crate::pb::gatehousepb::{DigestResponse, LeaseDeadline};
+use std::collections::BTreeSet;
 use std::time::Duration;
-use tonic::metadata::{MetadataMap, MetadataValue};
-
-const METADATA_KEY: &str = "gatehouse-lease-bin";
-
-/// A member's deadline for one renewal of a lease.
-#[derive(Clone, Copy, Message)]
-pub(in crate::node) struct DeadlineReport {
-    #[prost(int64, tag = "1")]
-    id: i64,
-    #[prost(uint64, tag = "2")]
-    pub(in crate::node) renewed_index: u64,
-    #[prost(uint64, tag = "3")]
-    pub(in crate::node) remaining_nanos: u64,
-    /// If the deadline may be too late, the applied index at which it was set.
-    #[prost(uint64, optional, tag = "4")]
-    pub(in crate::node) set_late_at: Option<u64>,
-}
-
-impl DeadlineReport {
-    pub(in crate::node) fn read(metadata: &MetadataMap) -> Option<DeadlineReport> {
-        DeadlineReport::decode(metadata.get_bin(METADATA_KEY)?.to_bytes().ok()?).ok()
-    }
-
-    pub(in crate::node) fn attach(self, metadata: &mut MetadataMap) {
-        let value = MetadataValue::from_bytes(&self.encode_to_vec());
-        metadata.insert_bin(METADATA_KEY, value);
-    }
-}
 
 impl SharedLeaseDeadlines {
-    pub(in crate::node) fn report(&self, id: i64) -> Option<DeadlineReport> {
-        let lease = self.deadlines().get(id)?;
-        let remaining = lease.deadline.saturating_sub(self.clock.mono());
-        Some(DeadlineReport {
+    pub(in crate::node) fn report(&self, response: &mut DigestResponse) {
+        let (deadlines, now) = (self.deadlines(), self.clock.mono());
+        let leases = deadlines.all().map(|(id, lease)| LeaseDeadline {
             id,
             renewed_index: lease.record.renewed_index,
-            remaining_nanos: u64::try_from(remaining.as_nanos()).unwrap_or(u64::MAX),
-            set_late_at: lease.set_late_at,
-        })
+            remaining_nanos: u64::try_from(lease.deadline.saturating_sub(now).as_nanos())
+                .unwrap_or(u64::MAX),
+            may_be_late: lease.set_late_at.is_some(),
+        });
+        response.leases = leases.collect();
+        response.term_start_index = deadlines.term_start_index;
     }
 
-    /// Adds this member's deadline to `response`, if the peer's `request` asks for one.
-    pub(in crate::node) fn answer_peer(&self, request: &MetadataMap, response: &mut MetadataMap) {
-        if let Some(report) = DeadlineReport::read(request).and_then(|query| self.report(query.id))
-        {
-            report.attach(response);
+    /// Whether the deadline of lease `id` may be too late.
+    pub(in crate::node) fn is_late(&self, id: i64) -> bool {
+        (self.deadlines().get(id)).is_some_and(|lease| lease.set_late_at.is_some())
+    }
+
+    /// Returns the leases whose deadlines may be too late, and the highest applied index at which one of these was set.
+    pub(in crate::node) fn late(&self) -> (BTreeSet<i64>, u64) {
+        let deadlines = self.deadlines();
+        let late = || (deadlines.all()).filter_map(|(id, lease)| Some((id, lease.set_late_at?)));
+        let index = late().map(|(_, index)| index).max().unwrap_or(0);
+        (late().map(|(id, _)| id).collect(), index)
+    }
+
+    /// Waits until a deadline may have been set late since the last call.
+    pub(in crate::node) async fn wait_for_late(&self) {
+        self.set_late.notified().await;
+    }
+
+    /// Shortens the deadlines that were set late up to `index` to those of a peer that has applied that index. Returns the
+    /// leases for which the peer's are accurate.
+    pub(in crate::node) fn adopt(&self, index: u64, report: &DigestResponse) -> Vec<i64> {
+        let (mut deadlines, now) = (self.deadlines(), self.clock.mono());
+        if report.term_start_index <= index {
+            deadlines.term_start_index = deadlines.term_start_index.max(report.term_start_index);
         }
+        let mut accurate = Vec::new();
+        for reported in &report.leases {
+            let own = deadlines.get(reported.id);
+            if own.is_some_and(|own| own.record.renewed_index == reported.renewed_index) {
+                let remaining = Duration::from_nanos(reported.remaining_nanos);
+                deadlines.adopt(reported.id, index, now.saturating_add(remaining));
+                accurate.extend((!reported.may_be_late).then_some(reported.id));
+            }
+        }
+        accurate
     }
 
-    /// Shortens the deadline of lease `id`, which was set late at `index`, to that of a peer's `report`.
-    pub(in crate::node) fn adopt(&self, id: i64, index: u64, report: &DeadlineReport) {
-        let deadline = self.clock.mono() + Duration::from_nanos(report.remaining_nanos);
-        self.deadlines().adopt(id, index, deadline);
-    }
-
-    /// Records that the deadline of lease `id`, which was set late at `index`, needs no further correction.
-    pub(in crate::node) fn confirm(&self, id: i64, index: u64) {
-        self.deadlines().confirm(id, index);
+    /// Records that the deadlines of `leases`, if they were set late up to `index`, need no further correction.
+    pub(in crate::node) fn confirm(&self, leases: &BTreeSet<i64>, index: u64) {
+        let mut deadlines = self.deadlines();
+        for id in leases {
+            deadlines.confirm(*id, index);
+        }
     }
 }

@@ -262,7 +262,11 @@ impl Peer for PeerService {
         request: Request<DigestRequest>,
     ) -> Result<Response<DigestResponse>, Status> {
         self.member.histories.check_request(request.metadata())?;
-        let DigestRequest { cluster_id, index } = *request.get_ref();
+        let DigestRequest {
+            cluster_id,
+            index,
+            wants_leases,
+        } = *request.get_ref();
         self.member.check_cluster(cluster_id)?;
         self.member.check_has_peers()?;
         let view = &self.member.view;
@@ -270,13 +274,15 @@ impl Peer for PeerService {
         let reached = view.wait_for(|view| view.applied_index() >= index).await;
         reached.ok_or_else(|| Status::unavailable("the member is stopping"))?;
         let digest = self.member.digests.at(index);
-        let mut response = Response::new(DigestResponse {
+        let mut response = DigestResponse {
             known: digest.is_some(),
             digest: digest.unwrap_or_default(),
-        });
-        let leases = &self.member.leases;
-        leases.answer_peer(request.metadata(), response.metadata_mut());
-        Ok(response)
+            ..DigestResponse::default()
+        };
+        if wants_leases {
+            self.member.leases.report(&mut response);
+        }
+        Ok(Response::new(response))
     }
 }
 

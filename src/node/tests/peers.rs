@@ -378,6 +378,7 @@ fn sole_member_serves_only_the_list_of_members_on_its_peer_port() {
                 ..SnapshotPart::default()
             };
             let digest = DigestRequest {
+                wants_leases: false,
                 cluster_id,
                 index: 1,
             };

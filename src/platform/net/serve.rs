@@ -2,13 +2,16 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
+use super::abortable_stream::AbortableStream;
 use super::client_address::{ClientAddress, ConnectionId};
+use super::delivery::{Delivery, FRAME_BYTES};
 use super::extra_call::{ExtraCall, MAX_CONCURRENT_STREAMS};
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
 use super::log_limit::WarningRateLimiter;
 use super::protocol_errors::ProtocolErrorLog;
+use super::readiness::{Readiness, Redirectable, redirect};
 use super::router::RequestRouter;
 use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
@@ -16,13 +19,14 @@ use super::{HyperTimer, Keepalive, Listener, RedundantFlushSkippingStream, Serve
 use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use crate::preemption;
+use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use std::io::ErrorKind;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
@@ -75,6 +79,8 @@ pub struct ServeOptions {
     /// Whether the server adds the client's address to the extensions of each request. The audit log needs that
     /// address.
     pub attaches_address: bool,
+    /// With `None`, the server is ready from its start.
+    pub readiness: Option<Readiness>,
 }
 
 impl Default for ServeOptions {
@@ -91,6 +97,7 @@ impl Default for ServeOptions {
             traffic: Arc::default(),
             is_unix_socket: false,
             attaches_address: false,
+            readiness: None,
         }
     }
 }
@@ -306,11 +313,23 @@ async fn serve_connection(
         // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
-    let (protocol, io) = detected.map_err(ServerConnectionError::ProtocolDetection)?;
+    let (protocol, mut io) = detected.map_err(ServerConnectionError::ProtocolDetection)?;
+    let mut unready = options.readiness.clone().filter(|it| !it.is_ready.get());
+    if let Some(readiness) = &unready {
+        let has_waited = tokio::select! {
+            biased;
+            has_waited = Box::pin(readiness.delay(&mut io)) => has_waited,
+            _ = drain.wait_for(|drain| *drain) => return Ok(()),
+        };
+        unready.take_if(|_| !has_waited);
+    }
+    let (io, abort) = AbortableStream::new(io);
     let io = TokioIo::new(io);
+    let closer = Arc::new(Mutex::new(Some(abort)));
     let id = ConnectionId::new();
-    let identify = move |mut request: http::Request<hyper::body::Incoming>| {
+    let identify = move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(id);
+        (request.extensions_mut()).insert(Delivery::new(Arc::clone(&closer)));
         request
     };
     match protocol {
@@ -318,41 +337,68 @@ async fn serve_connection(
             let coalescing = WriteCoalescingExecutor::default();
             let (calls, calls_max, calls_log) =
                 (coalescing.clone(), options.calls_max, log.clone());
+            let (close, closing) = watched(false);
+            let close = Arc::new(close);
             let service = service_fn(move |mut request| {
                 let open_calls = calls.open_calls();
                 if open_calls + 1 == calls_max as usize {
                     calls_log.warn_about_full_connection(calls_max);
                 }
                 ExtraCall::mark(&mut request, open_calls);
-                app.route(identify(request))
+                let is_unready = unready.as_ref().is_some_and(|it| !it.is_ready.get());
+                let close = is_unready.then(|| Arc::clone(&close));
+                if is_unready {
+                    request.extensions_mut().insert(Redirectable);
+                }
+                let response = app.route(identify(request));
+                async move {
+                    let Ok(response) = response.await;
+                    match close {
+                        Some(close) => Box::pin(redirect(response, &close)).await,
+                        None => Ok(response),
+                    }
+                }
             });
             let builder = http2_builder(&options, coalescing.clone());
             // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
             let mut connection = Box::pin(builder.serve_connection(io, service));
             let shut_down = http2::Connection::graceful_shutdown;
-            let served = until_drained(connection.as_mut(), shut_down, drain);
+            let served = until_drained(
+                connection.as_mut(),
+                shut_down,
+                drain,
+                closing.wait_for(|it| *it),
+            );
             Ok(log
                 .watch(Box::pin(coalescing.drive(served)).as_mut())
                 .await?)
         }
-        HttpVersion::Http1 => {
-            let app = options.http1.ok_or(ServerConnectionError::Http1);
-            let app = app.inspect_err(|error| log.warn(&error.to_string()))?;
-            let service = TowerToHyperService::new(tower::util::MapRequest::new(app, identify));
-            let mut builder = http1::Builder::new();
-            builder
-                .timer(HyperTimer)
-                .header_read_timeout(HEADER_READ_TIMEOUT)
-                .max_buf_size(HEADERS_BYTES_MAX as usize);
-            let connection = pin!(builder.serve_connection(io, service).with_upgrades());
-            let shut_down = http1::UpgradeableConnection::graceful_shutdown;
-            let served = until_drained(connection, shut_down, drain).await;
-            if let Some(error) = served.as_ref().err().filter(|error| error.is_parse()) {
-                log.warn(&error.to_string());
-            }
-            Ok(served?)
-        }
+        HttpVersion::Http1 => serve_http1(io, identify, &log, options.http1, drain).await,
     }
+}
+
+async fn serve_http1(
+    io: TokioIo<impl AsyncRead + AsyncWrite + Unpin + Send + 'static>,
+    identify: impl Fn(http::Request<Incoming>) -> http::Request<Incoming> + Clone + Send + 'static,
+    log: &ProtocolErrorLog,
+    app: Option<axum::Router>,
+    drain: WatchChannelReceiver<bool>,
+) -> Result<(), ServerConnectionError> {
+    let app = app.ok_or(ServerConnectionError::Http1);
+    let app = app.inspect_err(|error| log.warn(&error.to_string()))?;
+    let service = TowerToHyperService::new(tower::util::MapRequest::new(app, identify));
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(HyperTimer)
+        .header_read_timeout(HEADER_READ_TIMEOUT)
+        .max_buf_size(HEADERS_BYTES_MAX as usize);
+    let connection = pin!(builder.serve_connection(io, service).with_upgrades());
+    let shut_down = http1::UpgradeableConnection::graceful_shutdown;
+    let served = until_drained(connection, shut_down, drain, std::future::pending::<()>()).await;
+    if let Some(error) = served.as_ref().err().filter(|error| error.is_parse()) {
+        log.warn(&error.to_string());
+    }
+    Ok(served?)
 }
 
 fn http2_builder(
@@ -368,6 +414,8 @@ fn http2_builder(
         .max_pending_accept_reset_streams(options.calls_max as usize)
         .initial_stream_window_size(options.window_bytes)
         .initial_connection_window_size(options.window_bytes.saturating_mul(WINDOWS_PER_CONNECTION))
+        // No limit counts the frames of a response that wait here.
+        .max_send_buf_size(2 * FRAME_BYTES)
         .max_header_list_size(HEADERS_BYTES_MAX)
         .max_frame_size(options.max_frame_bytes);
     if let Some(Keepalive { interval, timeout }) = options.keepalive {
@@ -380,12 +428,13 @@ fn http2_builder(
 
 /// Runs a connection until it ends. The server can end it through the shared flag `drain`:
 ///
-/// - If `drain` becomes `true`, open calls continue, but no new requests are accepted.
+/// - If `drain` becomes `true` or `closing` resolves, open calls continue, but no new requests are accepted.
 /// - If the sender of `drain` is dropped, the connection is closed immediately.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),
     drain: WatchChannelReceiver<bool>,
+    closing: impl Future,
 ) -> hyper::Result<()> {
     tokio::select! {
         biased;
@@ -394,6 +443,7 @@ async fn until_drained<C: Future<Output = hyper::Result<()>>>(
             Some(_) => shut_down(connection.as_mut()),
             None => return Ok(()),
         },
+        _ = closing => shut_down(connection.as_mut()),
     }
     tokio::select! {
         biased;

@@ -14,6 +14,7 @@ use super::AuthStore;
 use super::permission_cache::{KeyUse, UserKeys};
 use super::range_set::IntervalEnd;
 use bytes::Bytes;
+use std::cell::RefCell;
 
 /// The keys that a caller may read and write.
 #[derive(Clone, Copy, Debug)]
@@ -312,6 +313,12 @@ impl KeyAccess<'_> {
         leases: &LeaseTable,
         id: i64,
     ) -> Result<(), ApplyError> {
+        // A failed check ends the transaction's check.
+        if let KeyAccess::Limited(rights) = self
+            && (rights.checked).is_some_and(|checked| !checked.borrow_mut().leases.insert(id))
+        {
+            return Ok(());
+        }
         self.covers_attached(leases, id, KeyUse::Write)
     }
 
@@ -346,6 +353,13 @@ impl KeyAccess<'_> {
     /// nested transactions. Checking only the branch that would run would reveal the result of the comparisons to an
     /// unauthorised caller.
     pub(in crate::state) fn txn(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
+        if let KeyAccess::Limited(mut rights) = *self
+            && rights.checked.is_none()
+        {
+            let checked = RefCell::default();
+            rights.checked = Some(&checked);
+            return KeyAccess::Limited(rights).txn(txn, leases);
+        }
         for compare in &txn.compares {
             self.read(&compare.range)?;
         }

@@ -53,11 +53,28 @@ pub(super) struct AuthStore {
     tokens: TokenTable,
     /// Permission cache, derived from users and roles.
     permissions: PermissionCache,
+    /// Size of the users and roles, which counts towards their limit.
+    bytes: usize,
+}
+
+/// Size that a user or a role counts beside its name and its contents.
+const RECORD_BYTES: usize = 256;
+
+/// Size that each role of a user counts beside its name.
+const HELD_ROLE_BYTES: usize = 32;
+
+fn user_bytes(name: &UserName, user: &UserRecord) -> usize {
+    let roles = user.roles.len() * HELD_ROLE_BYTES + user.roles.name_bytes();
+    RECORD_BYTES + name.as_str().len() + user.password.0.len() + roles
+}
+
+fn role_bytes(name: &RoleName, role: &Role) -> usize {
+    RECORD_BYTES + name.as_str().len() + role.bytes()
 }
 
 impl AuthStore {
     /// Returns the name of each part, and whether it differs from `other`'s.
-    pub(super) fn differences(&self, other: &AuthStore) -> [(&'static str, bool); 7] {
+    pub(super) fn differences(&self, other: &AuthStore) -> [(&'static str, bool); 8] {
         let revisions = |store: &AuthStore| (store.revision, store.generation, store.epoch_floor);
         [
             ("whether auth is enabled", self.enabled != other.enabled),
@@ -68,6 +85,7 @@ impl AuthStore {
                 "active maintenance roles",
                 self.maintenance_roles != other.maintenance_roles,
             ),
+            ("the size of users and roles", self.bytes != other.bytes),
             ("simple tokens", self.tokens != other.tokens),
             (
                 "the permission cache",
@@ -97,7 +115,11 @@ impl AuthStore {
                 tokens
             }),
             permissions: PermissionCache::default(),
+            bytes: 0,
         };
+        let users = store.users.iter().map(|(name, it)| user_bytes(name, it));
+        let roles = store.roles.iter().map(|(name, it)| role_bytes(name, it));
+        store.bytes = users.chain(roles).sum();
         store.permissions = store.rebuilt_permissions();
         store
     }
@@ -117,6 +139,12 @@ impl AuthStore {
 
     pub(super) fn bytes_replaced_by(&self, op: &Op, limit: usize) -> usize {
         self.permissions.bytes_replaced_by(op, limit)
+    }
+
+    /// If `op` adds a user, a role or a grant, returns about the size of all users and roles afterwards.
+    pub(super) fn total_bytes_after(&self, op: &Op, request_bytes: usize) -> Option<usize> {
+        let adds = matches!(op, Op::UserAdd(_) | Op::RoleAdd(_));
+        (adds || self.bytes_after_grant(op).is_some()).then(|| self.bytes + request_bytes)
     }
 
     pub(super) fn has_outdated_permissions(&self) -> bool {
@@ -205,6 +233,8 @@ impl AuthStore {
             Some(user) => self.users.insert(name.clone(), user.clone()),
             None => self.users.remove(&name),
         };
+        let size = |user: &Option<UserRecord>| user.as_ref().map_or(0, |it| user_bytes(&name, it));
+        self.bytes = (self.bytes + size(&user)).saturating_sub(size(&before));
         self.permissions
             .set_user(&name, before.as_ref(), user.as_ref());
         effects.writes.push(StoreWrite::User(name, user));

@@ -2,7 +2,7 @@
 //! (`server/auth/range_perm_cache.go`), but its size and the time of an update follow the change.
 //!
 //! A check looks into each of the user's roles, so all holders share a role's keys. Only a user with many roles has a
-//! merged copy of them, which bounds the number of lookups.
+//! merged copy of them, which bounds the number of lookups. Users with nearly the same roles share most of that copy.
 
 use super::super::command::{KeyAndRangeEnd, Op, PermissionKind};
 use super::super::key_range::{KeyRange, KeyUpperBound};
@@ -13,6 +13,8 @@ use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use imbl::ordset::DiffItem;
 use imbl::{OrdMap, OrdSet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most roles of a user that are not merged. In a simulation the limit is tiny, so that its users often exceed it.
 const SEPARATE_ROLES_MAX: usize = if cfg!(simulated) { 2 } else { 16 };
@@ -34,6 +36,7 @@ struct UserPermissions {
     root: bool,
     /// The user's roles, unless they are merged.
     separate: Vec<RoleName>,
+    merged_roles: OrdSet<RoleName>,
     merged: GrantedKeys,
 }
 
@@ -59,13 +62,28 @@ pub(super) enum KeyUse {
 pub(in crate::state) struct UserKeys<'a> {
     user: &'a UserPermissions,
     by_role: &'a OrdMap<RoleName, GrantedKeys>,
+    pub(super) checked: Option<&'a RefCell<CheckedKeys>>,
+}
+
+/// The costly checks that the earlier operations of a transaction have passed. They are not repeated, so a transaction
+/// follows a range from role to role only once.
+#[derive(Debug, Default)]
+pub(super) struct CheckedKeys {
+    /// Intervals that several roles cover together, for each [`KeyUse`].
+    ranges: [RangeSet; 2],
+    /// The leases whose keys may all be written.
+    pub(super) leases: BTreeSet<i64>,
 }
 
 impl PermissionCache {
     /// Returns the permissions of `user`, or `None` if the user does not exist.
     pub(super) fn of(&self, user: &UserName) -> Option<UserKeys<'_>> {
         let (user, by_role) = (self.by_user.get(user)?, &self.by_role);
-        Some(UserKeys { user, by_role })
+        Some(UserKeys {
+            user,
+            by_role,
+            checked: None,
+        })
     }
 
     pub(super) fn holds(&self, user: &UserName, role: &RoleName) -> bool {
@@ -83,8 +101,7 @@ impl PermissionCache {
         const PATH_BYTES: usize = 16 << 10;
         const BOUNDARY_BYTES: usize = 128;
         let size = |keys: Option<&GrantedKeys>| {
-            let count = keys.map_or(0, |it| it.read.boundary_count() + it.write.boundary_count());
-            PATH_BYTES + count * BOUNDARY_BYTES
+            PATH_BYTES + keys.map_or(0, GrantedKeys::boundary_count) * BOUNDARY_BYTES
         };
         let of_user = |name| size(self.by_user.get(name).map(|it| &it.merged));
         let users_max = limit.div_ceil(PATH_BYTES);
@@ -116,6 +133,12 @@ impl PermissionCache {
     ) {
         let none = OrdSet::new();
         let [old, new] = [before, user].map(|it| it.map_or(&none, |it| &*it.roles));
+        let [old_merged, new_merged] =
+            [old, new].map(|roles| match roles.len() > SEPARATE_ROLES_MAX {
+                true => roles,
+                false => &none,
+            });
+        let similar = self.similar_user(name, old_merged, new_merged).cloned();
         let permissions = self.by_user.entry(name.clone()).or_default();
         for_each_change(old, new, |role, times| {
             self.holders.add(role, name, times);
@@ -123,13 +146,15 @@ impl PermissionCache {
                 permissions.root = times > 0;
             }
         });
-        let [old_merged, new_merged] =
-            [old, new].map(|roles| match roles.len() > SEPARATE_ROLES_MAX {
-                true => roles,
-                false => &none,
-            });
         for_each_change(old_merged, new_merged, |role, times| {
             self.merging_holders.add(role, name, times);
+        });
+        if let Some(similar) = similar {
+            permissions.merged_roles = similar.merged_roles;
+            permissions.merged = similar.merged;
+        }
+        let base = std::mem::replace(&mut permissions.merged_roles, new_merged.clone());
+        for_each_change(&base, new_merged, |role, times| {
             if let Some(keys) = self.by_role.get(role).filter(|_| !new_merged.is_empty()) {
                 permissions.merged.add_all(keys, times);
             }
@@ -142,6 +167,40 @@ impl PermissionCache {
         if user.is_none() {
             self.by_user.remove(name);
         }
+    }
+
+    /// Returns a user from whose merged keys those of the roles `new` follow with less work than from those of `old`. The
+    /// search takes about as long as that work at most.
+    fn similar_user(
+        &self,
+        name: &UserName,
+        old: &OrdSet<RoleName>,
+        new: &OrdSet<RoleName>,
+    ) -> Option<&UserPermissions> {
+        let size = |role: &RoleName| {
+            self.by_role
+                .get(role)
+                .map_or(0, GrantedKeys::boundary_count)
+        };
+        let work_from = |roles| {
+            let mut work = 0;
+            for_each_change(roles, new, |role, _| work += size(role));
+            work
+        };
+        let added = old.diff(new).filter_map(|item| match item {
+            DiffItem::Add(role) => Some(role),
+            DiffItem::Remove(_) => None,
+        });
+        let holders = self
+            .merging_holders
+            .0
+            .get(added.max_by_key(|role| size(role))?)?;
+        let other = self
+            .by_user
+            .get(holders.get_prev(name).or(holders.get_min())?)?;
+        let work = work_from(old);
+        let is_worth_comparing = other.merged_roles.len().max(new.len()) < work;
+        (is_worth_comparing && work_from(&other.merged_roles) < work).then_some(other)
     }
 
     /// Records that `role` has gained a permission if `times` is 1, or lost it if `times` is -1.
@@ -185,9 +244,17 @@ impl PermissionCache {
     }
 
     fn add_to_merged(&mut self, role: &RoleName, keys: &GrantedKeys, times: i32) {
+        // Holders that share their keys before the change share them after it. Keeping the old keys keeps their addresses.
+        let mut changed = BTreeMap::new();
         for holder in self.merging_holders.of(role) {
             let user = self.by_user.get_mut(holder).expect("every holder exists");
-            user.merged.add_all(keys, times);
+            let addresses = [&user.merged.read, &user.merged.write].map(RangeSet::address);
+            let (_, after) = changed.entry(addresses).or_insert_with(|| {
+                let mut after = user.merged.clone();
+                after.add_all(keys, times);
+                (user.merged.clone(), after)
+            });
+            user.merged = after.clone();
         }
     }
 }
@@ -208,6 +275,10 @@ fn for_each_change(
 }
 
 impl GrantedKeys {
+    fn boundary_count(&self) -> usize {
+        self.read.boundary_count() + self.write.boundary_count()
+    }
+
     fn add_all(&mut self, other: &GrantedKeys, times: i32) {
         self.read.add_all(&other.read, times);
         self.write.add_all(&other.write, times);
@@ -238,13 +309,23 @@ impl<'a> UserKeys<'a> {
     /// its start key is, as in etcd. This case matters because clients that compute their ranges sometimes request
     /// empty ones.
     pub(super) fn covers(self, key_use: KeyUse, range: &KeyRange) -> bool {
-        let mut from = &range.start;
+        let mut from = range.start.clone();
+        let mut checked = self.checked.map(RefCell::borrow_mut);
+        let mut checked = checked.as_mut().map(|it| &mut it.ranges[key_use as usize]);
         loop {
-            match self.end_of_interval_with(key_use, from) {
-                Some(IntervalEnd::Before(end)) if range.end.is_above(end) => from = end,
-                end => return end.is_some(),
+            let known = checked
+                .as_ref()
+                .and_then(|it| it.end_of_interval_with(&from));
+            match known.or_else(|| self.end_of_interval_with(key_use, &from)) {
+                Some(IntervalEnd::Before(end)) if range.end.is_above(end) => from = end.clone(),
+                Some(_) => break,
+                None => return false,
             }
         }
+        if let Some(checked) = checked.take().filter(|_| from != range.start) {
+            checked.add(range, 1);
+        }
+        true
     }
 
     /// If the user may use `key`, returns a later key up to which that holds for all keys.
@@ -372,5 +453,44 @@ mod tests {
         cache.add_permission(&role, (&key, PermissionKind::Read), -1);
         assert!(cache.by_user.ptr_eq(&before.by_user));
         assert_ne!(cache.of(&"u".into()), before.of(&"u".into()));
+    }
+
+    #[test]
+    fn users_with_nearly_the_same_roles_share_their_merged_keys() {
+        let key = |number: usize| KeyAndRangeEnd::single(&format!("k{number}").into());
+        let mut cache = cache_with(&Vec::from_iter((0..200).map(key)), 20);
+        let roles = cache
+            .by_role
+            .keys()
+            .cloned()
+            .chain(["empty".into()])
+            .collect();
+        let user = UserRecord {
+            roles,
+            ..UserRecord::default()
+        };
+        cache.set_user(&"v".into(), None, Some(&user));
+        cache.add_permission(&"0".into(), (&key(200), PermissionKind::Read), 1);
+        let address = |name: &str| cache.by_user[&UserName::from(name)].merged.read.address();
+        assert_eq!(address("u"), address("v"));
+    }
+
+    #[test]
+    fn transaction_follows_a_range_through_the_roles_only_once() {
+        let range = |key: &'static str, end: &'static str| KeyAndRangeEnd {
+            key: key.into(),
+            range_end: end.into(),
+        };
+        let cache = cache_with(&[range("a", "b"), range("b", "c"), range("c", "d")], 2);
+        let checked = RefCell::default();
+        let mut keys = cache.of(&"u".into()).unwrap();
+        keys.checked = Some(&checked);
+        assert!(keys.covers(KeyUse::Read, &range("a", "d").interval()));
+        // Without the roles, only the earlier check can answer.
+        let no_roles = OrdMap::new();
+        keys.by_role = &no_roles;
+        let covers = |key_use, key, end| keys.covers(key_use, &range(key, end).interval());
+        assert!(covers(KeyUse::Read, "aa", "cc"));
+        assert!(!covers(KeyUse::Read, "a", "e") && !covers(KeyUse::Write, "a", "d"));
     }
 }

@@ -36,6 +36,11 @@ impl RangeSet {
         self.0.as_ref().map_or(0, |root| root.count as usize)
     }
 
+    /// Returns a number that only the clones of this set have, as long as it exists. It must decide nothing visible.
+    pub(super) fn address(&self) -> usize {
+        self.0.as_ref().map_or(0, |root| Arc::as_ptr(root).addr())
+    }
+
     /// Adds `range` if `times` is 1. If it is -1, removes a range that was added.
     pub(super) fn add(&mut self, range: &KeyRange, times: i32) {
         if range.is_empty() {

@@ -46,6 +46,10 @@ fn stored_bytes(range: &KeyAndRangeEnd) -> usize {
 }
 
 impl Role {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Iterates over the role's ranges and permission kinds in sorted order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&KeyAndRangeEnd, &PermissionKind)> {
         self.permissions.iter()

@@ -7,8 +7,8 @@ use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::{ApplyError, StoreWrite};
 use super::super::version::Version;
-use super::AuthStore;
 use super::role::{Role, RoleRowWrite};
+use super::{AuthStore, role_bytes};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
@@ -39,6 +39,7 @@ impl AuthStore {
         }
         let role = Role::default();
         write_rows(role.rows(&name), effects);
+        self.bytes += role_bytes(&name, &role);
         self.roles.insert(name, role);
         Ok(())
     }
@@ -73,6 +74,7 @@ impl AuthStore {
             }
             self.set_user(holder, Some(user), effects);
         }
+        self.bytes = self.bytes.saturating_sub(role_bytes(&name, &role));
         write_rows(role.removal(&name), effects);
         Ok(())
     }
@@ -152,7 +154,9 @@ impl AuthStore {
         effects: &mut ApplyEffects,
     ) {
         let role = self.roles.get_mut(name).expect("the role exists");
+        let bytes = role.bytes();
         let (before, rows) = role.set(name, range, kind);
+        self.bytes = (self.bytes + role.bytes()).saturating_sub(bytes);
         write_rows(rows, effects);
         for (kind, times) in [(before, -1), (kind, 1)] {
             if let Some(kind) = kind {

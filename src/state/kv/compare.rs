@@ -1,7 +1,7 @@
 //! Evaluates the comparisons of a transaction, following etcd's `server/etcdserver/txn/txn.go`.
 
 use super::super::command::{Compare, CompareOperand, CompareOperator, Txn};
-use super::super::values::{KvValueReadError, KvValueSource};
+use super::super::values::{ByteUse, KEY_BYTES, KvValueReadError, KvValueSource, load};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use std::cmp::Ordering;
@@ -26,20 +26,20 @@ fn holds(
     compare: &Compare,
     values: &dyn KvValueSource,
 ) -> Result<bool, KvValueReadError> {
-    let mut metas = Vec::new();
-    kv.visit(&compare.range, ReadRevision::Newest, |_, meta| {
-        metas.push(meta);
-        ControlFlow::Continue(())
-    });
-    if metas.is_empty() {
-        return Ok(holds_for_absent(compare));
-    }
-    for meta in metas {
-        if !satisfies(compare.relation, ordering(&compare.operand, meta, values)?) {
-            return Ok(false);
+    let holds_for = |key: &[u8], meta| {
+        values.count(KEY_BYTES + key.len(), ByteUse::Examined)?;
+        let ordering = ordering(&compare.operand, meta, values)?;
+        Ok(satisfies(compare.relation, ordering))
+    };
+    let mut result = Ok(holds_for_absent(compare));
+    kv.visit(&compare.range, ReadRevision::Newest, |key, meta| {
+        result = holds_for(key, meta);
+        match result {
+            Ok(true) => ControlFlow::Continue(()),
+            Ok(false) | Err(_) => ControlFlow::Break(()),
         }
-    }
-    Ok(true)
+    });
+    result
 }
 
 /// Evaluates a comparison for a key that does not exist. All numeric fields of such a key count as zero. A comparison
@@ -64,7 +64,7 @@ fn ordering(
         CompareOperand::Create(operand) => meta.create_revision.cmp(operand),
         CompareOperand::Mod(operand) => meta.at.main.cmp(operand),
         CompareOperand::Lease(operand) => meta.lease.cmp(operand),
-        CompareOperand::Value(operand) => values.value(meta.at)?.cmp(operand),
+        CompareOperand::Value(operand) => load(values, meta.at, ByteUse::Examined)?.cmp(operand),
     })
 }
 

@@ -17,6 +17,6 @@ mod tests;
 
 pub(super) use compact::compact;
 pub(super) use index::{KvIndex, ReadRevision};
-pub(super) use range_read::read_range;
+pub(super) use range_read::{read_bytes, read_range};
 pub(crate) use sweep::CompactionSweep;
 pub(super) use txn::{delete_range, put, read_txn, revoke_lease, write_txn};

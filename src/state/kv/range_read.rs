@@ -3,7 +3,9 @@
 
 use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, KeyValue, RangeResult};
-use super::super::values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
+use super::super::values::{
+    ByteUse, KEY_BYTES, KvReadRejectionOrFailure, KvValueReadError, KvValueSource, load,
+};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use bytes::Bytes;
@@ -31,6 +33,50 @@ pub(in crate::state) fn read_range(
             Ok(select(kv, range, read, values)?)
         }
     }
+}
+
+/// Returns an upper bound on the size of what a read of `range` keeps, without loading a value. It may stop counting
+/// beyond `limit`. A read that fails counts as empty.
+pub(in crate::state) fn read_bytes(
+    kv: &KvIndex,
+    range: &Range,
+    values: &dyn KvValueSource,
+    limit: usize,
+) -> usize {
+    // A future revision may exist when a write is applied.
+    let read = match range.revision.min(kv.revision) {
+        _ if range.count_only => return 0,
+        ..=0 => ReadRevision::Newest,
+        revision if kv.is_gone(revision) => return 0,
+        revision => ReadRevision::Revision(revision),
+    };
+    let sorts_values = matches!(range.sort, Some((SortTarget::Value, _)));
+    let page = usize::try_from(range.limit).ok();
+    let page = page.filter(|page| *page > 0 && !sorts_values);
+    let page = page.unwrap_or(usize::MAX);
+    let [
+        mut keys,
+        mut key_bytes,
+        mut value_bytes,
+        mut longest,
+        mut bytes,
+    ] = [0; 5];
+    kv.visit(&range.range, read, |key, meta| {
+        if passes_filters(range, meta) {
+            let is_loaded = sorts_values || !range.keys_only;
+            let len = is_loaded.then(|| values.value_len(meta.at).unwrap_or(0));
+            keys += 1;
+            key_bytes += KEY_BYTES + key.len();
+            value_bytes += len.unwrap_or(0);
+            longest = len.unwrap_or(0).max(longest);
+            bytes = key_bytes + value_bytes.min(page.saturating_mul(longest));
+        }
+        if bytes > limit || range.sort.is_none() && keys == page {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    });
+    bytes
 }
 
 /// Checks the revision of a read that is part of a transaction. The revision must exist and must not have been
@@ -81,21 +127,29 @@ pub(super) fn select(
     }
     let (mut seen, mut stopped_early) = (0, false);
     let mut kept: Vec<KeyMatchedByRange> = Vec::new();
+    let mut counted = Ok(());
     kv.visit(&range.range, read, |key, meta| {
         if kept.len() == kept_max {
             stopped_early = true;
             return ControlFlow::Break(());
         }
         seen += 1;
+        let mut usage = ByteUse::Examined;
         if passes_filters(range, meta) {
+            usage = ByteUse::Kept;
             kept.push(KeyMatchedByRange {
                 key: Bytes::copy_from_slice(key),
                 meta,
                 value: None,
             });
         }
-        ControlFlow::Continue(())
+        counted = values.count(KEY_BYTES + key.len(), usage);
+        match counted {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
+        }
     });
+    counted?;
     let count = count_as_i64(if stopped_early {
         kv.count(&range.range, read)
     } else {
@@ -104,22 +158,17 @@ pub(super) fn select(
     if let Some((target, order)) = range.sort {
         if target == SortTarget::Value {
             for selected in &mut kept {
-                selected.value = Some(values.value(selected.meta.at)?);
+                selected.value = Some(load(values, selected.meta.at, ByteUse::Kept)?);
             }
         }
         kept.sort_by(|a, b| apply_order(order, compare(target, a, b)));
     }
     let more = limit.is_some_and(|limit| kept.len() > limit);
     kept.truncate(limit.unwrap_or(usize::MAX));
-    values.count(
-        kept.iter()
-            .map(|it| size_of::<KeyValue>() + it.key.len())
-            .sum(),
-    )?;
     let to_key_value = |KeyMatchedByRange { key, meta, value }| match value {
         _ if range.keys_only => Ok(key_value(key, meta, Bytes::new())),
         Some(value) => Ok(key_value(key, meta, value)),
-        None => Ok(key_value(key, meta, values.value(meta.at)?)),
+        None => Ok(key_value(key, meta, load(values, meta.at, ByteUse::Kept)?)),
     };
     let kvs = kept
         .into_iter()

@@ -1,20 +1,28 @@
 //! Executes puts, deletions and transactions that have passed the permission check. As in etcd
 //! (`server/etcdserver/txn/txn.go`), a transaction is validated completely before its first change. All comparisons,
-//! including nested ones, and all preconditions are evaluated on the keys as they were before the transaction. A
-//! transaction is therefore never rejected halfway.
+//! including nested ones, and all preconditions are evaluated on the keys as they were before the transaction. Only
+//! one that loads too much is rejected halfway, and its changes are then undone.
 
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
 use super::super::digest::TxnDigest;
 use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
 use super::super::record::StateMeta;
-use super::super::values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
+use super::super::values::{
+    KvReadRejectionOrFailure, KvValueReadError, KvValueSource, MeteredValues,
+};
+use super::super::version::Version;
 use super::compare::all_hold;
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{check_revision, read_range};
 use super::writer::KvWriter;
 use bytes::Bytes;
+use std::cell::Cell;
 use std::ops::ControlFlow;
+
+/// Most bytes that a transaction in the log may compare, read and copy, from cluster version 0.10 on. Every member loads
+/// them, and applies nothing else meanwhile.
+const LOADED_BYTES_MAX: usize = 256 << 20;
 
 /// Writes one key, and returns the previous key-value pair if it was requested.
 ///
@@ -75,7 +83,8 @@ pub(in crate::state) fn delete_range(
 /// # Errors
 /// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
 /// [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`]. Reads are checked next and can fail with
-/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`KvReadRejectionOrFailure::Value`] if the store fails.
+/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`ApplyError::TxnTooCostly`] beyond
+/// [`LOADED_BYTES_MAX`], and [`KvReadRejectionOrFailure::Value`] if the store fails.
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
@@ -84,16 +93,44 @@ pub(in crate::state) fn write_txn(
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, KvReadRejectionOrFailure> {
-    let plan = ChosenTxnBranch::new(kv, txn, values)?;
+    let is_limited = meta.cluster_version() >= Version::V0_10;
+    let loaded = Cell::new(0);
+    let has_room = || !is_limited || loaded.get() <= LOADED_BYTES_MAX;
+    let admit = |bytes, _| {
+        loaded.update(|loaded| loaded + bytes);
+        has_room()
+    };
+    let values = &MeteredValues::new(values, &admit);
+    let failure = |error: KvValueReadError| -> KvReadRejectionOrFailure {
+        if has_room() {
+            error.into()
+        } else {
+            ApplyError::TxnTooCostly.into()
+        }
+    };
+    let plan = ChosenTxnBranch::new(kv, txn, values).map_err(failure)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
-    meta.kv_revision += i64::from(plan.changes_keys(kv));
+    let changes_keys = plan.changes_keys(kv);
+    meta.kv_revision += i64::from(changes_keys);
+    // The copy makes each changed node of the index cost an allocation, so most transactions do without.
+    let before = (changes_keys && plan.loads()).then(|| kv.clone());
     let mut digest = TxnDigest::begin(&meta, index, room);
     let mut writer = KvWriter::new(kv, values, effects);
-    let response = plan.run(&mut writer, &mut digest)?;
-    writer.finish();
-    effects.txn_digest = Some(digest);
-    Ok(response)
+    match plan.run(&mut writer, &mut digest) {
+        Ok(response) => {
+            writer.finish();
+            effects.txn_digest = Some(digest);
+            Ok(response)
+        }
+        Err(error) => {
+            *effects = ApplyEffects::default();
+            if let Some(before) = before {
+                *kv = before;
+            }
+            Err(failure(error))
+        }
+    }
 }
 
 /// Runs a read-only transaction.
@@ -227,6 +264,16 @@ impl ChosenTxnBranch {
             }
         }
         Ok(())
+    }
+
+    /// Whether running the branch may load keys or values.
+    fn loads(&self) -> bool {
+        self.steps.iter().any(|step| match step {
+            ChosenTxnBranchOp::Range(_) => true,
+            ChosenTxnBranchOp::Put(put) => put.prev_kv || put.ignore_value,
+            ChosenTxnBranchOp::DeleteRange(delete) => delete.prev_kv,
+            ChosenTxnBranchOp::Txn(plan) => plan.loads(),
+        })
     }
 
     /// Whether running the branch creates a revision.

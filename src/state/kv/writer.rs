@@ -7,7 +7,7 @@ use super::super::outcome::{
     DeleteResult, KeyOrAuthChangeEvent, KeyValue, RangeResult, StoreWrite,
 };
 use super::super::record::{KvRecord, KvRevision};
-use super::super::values::{KvValueReadError, KvValueSource};
+use super::super::values::{ByteUse, KEY_BYTES, KvValueReadError, KvValueSource, load};
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
 use super::version::LiveKeyMetadata;
@@ -41,6 +41,10 @@ impl KvValueSource for KvValueSourceDuringApply<'_> {
         let position = self.written.binary_search_by_key(&at.sub, |(sub, _)| *sub);
         let position = position.expect("this `KvWriter` has made every put of the new revision");
         Ok(self.written[position].1.clone())
+    }
+
+    fn count(&self, bytes: usize, usage: ByteUse) -> Result<(), KvValueReadError> {
+        self.stored.count(bytes, usage)
     }
 }
 
@@ -93,7 +97,7 @@ impl<'a> KvWriter<'a> {
         } = put;
         let previous = self.kv.newest(&key);
         let previous_value = match previous {
-            Some(meta) if prev_kv || ignore_value => self.values.value(meta.at)?,
+            Some(meta) if prev_kv || ignore_value => load(&self.values, meta.at, ByteUse::Kept)?,
             Some(_) | None => Bytes::new(),
         };
         let at = self.next_revision();
@@ -158,7 +162,8 @@ impl<'a> KvWriter<'a> {
             ..DeleteResult::default()
         };
         for (key, meta) in keys.iter().zip(previous) {
-            let value = self.values.value(meta.at)?;
+            self.values.count(KEY_BYTES + key.len(), ByteUse::Kept)?;
+            let value = load(&self.values, meta.at, ByteUse::Kept)?;
             deleted.prev_kvs.push(key_value(key.clone(), meta, value));
         }
         self.delete_sorted(keys);

@@ -34,6 +34,7 @@ pub use record::*;
 pub(in crate::state) use tree::NODE_BYTES;
 
 use super::skip_counter;
+use crate::state::version::Version;
 use auth::V2AuthStore;
 use history::V2EventHistory;
 use tree::V2KeyTree;
@@ -105,6 +106,7 @@ impl V2State {
     pub(in crate::state) fn apply(
         &mut self,
         command: Command,
+        version: Version,
         rows: &mut Vec<V2Row>,
     ) -> Result<V2Response, V2Rejection> {
         let Command { caller, op } = command;
@@ -118,12 +120,12 @@ impl V2State {
             Op::Change(change) => {
                 self.auth.check_admin(&caller)?;
                 let V2AuthWritesAndResponse { writes, answer } = self.auth.plan(&change)?;
-                self.apply_auth_writes(writes, rows)?;
+                self.apply_auth_writes(writes, version, rows)?;
                 V2Response::Changed(answer)
             }
             Op::Store(_) if caller != Caller::Decided => return Err(V2Rejection::Denied),
             Op::Store(writes) => {
-                self.apply_auth_writes(writes, rows)?;
+                self.apply_auth_writes(writes, version, rows)?;
                 V2Response::Done
             }
         };

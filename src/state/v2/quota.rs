@@ -13,7 +13,7 @@ fn list_bytes<'a>(items: impl Iterator<Item = &'a str>) -> usize {
     items.map(|item| ITEM_BYTES + item.len()).sum()
 }
 
-fn user_bytes(name: &UserName, roles: Option<&Vec<RoleName>>) -> usize {
+pub(super) fn user_bytes(name: &UserName, roles: Option<&Vec<RoleName>>) -> usize {
     let roles = roles.into_iter().flatten();
     NODE_BYTES + name.as_str().len() + list_bytes(roles.map(RoleName::as_str))
 }

@@ -4,9 +4,11 @@ use super::V2State;
 use super::auth::{V2AuthWritesAndResponse, root_role};
 use super::command::{AuthChange, Caller, NewV2UserRecord, UserOrRoleChange, V2AuthStoreWrite};
 use super::error::{AuthError, V2Rejection};
+use super::quota::user_bytes;
 use super::record::{Role, User, V2Row};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
+use crate::state::version::Version;
 
 /// A v2 user's name and the user's roles. Each role is given with its name and its key patterns. Roles that do not
 /// exist are left out.
@@ -21,6 +23,7 @@ impl V2State {
     pub(super) fn apply_auth_writes(
         &mut self,
         writes: Vec<V2AuthStoreWrite>,
+        version: Version,
         rows: &mut Vec<V2Row>,
     ) -> Result<(), AuthError> {
         writes
@@ -48,6 +51,9 @@ impl V2State {
                 }
                 V2AuthStoreWrite::Role(name, UserOrRoleChange::Delete) => {
                     self.auth.roles.remove(&name);
+                    if version >= Version::V0_10 {
+                        self.revoke_from_all(&name, rows);
+                    }
                     rows.push(V2Row::Role(name, None));
                 }
                 V2AuthStoreWrite::Role(
@@ -60,6 +66,26 @@ impl V2State {
             }
         }
         Ok(())
+    }
+
+    fn revoke_from_all(&mut self, role: &RoleName, rows: &mut Vec<V2Row>) {
+        for (name, user) in &self.auth.users.clone() {
+            if user
+                .roles
+                .as_ref()
+                .is_some_and(|roles| roles.contains(role))
+            {
+                let mut changed = user.clone();
+                changed
+                    .roles
+                    .get_or_insert_default()
+                    .retain(|held| held != role);
+                self.auth.bytes -= user_bytes(name, user.roles.as_ref());
+                self.auth.bytes += user_bytes(name, changed.roles.as_ref());
+                self.auth.users.insert(name.clone(), changed.clone());
+                rows.push(V2Row::User(name.clone(), Some(changed)));
+            }
+        }
     }
 
     fn check_auth_write(&self, write: &V2AuthStoreWrite) -> Result<(), AuthError> {

@@ -31,7 +31,11 @@ impl Default for V2Fixture {
 impl V2Fixture {
     fn apply(&mut self, caller: Caller, op: Op) -> Result<V2Response, V2Rejection> {
         let mut rows = Vec::new();
-        let result = self.state.apply(Command { caller, op }, &mut rows);
+        let result = self.state.apply(
+            Command { caller, op },
+            crate::state::Version::CURRENT,
+            &mut rows,
+        );
         assert!(
             result.is_ok() || rows.is_empty(),
             "a rejected command must write nothing"
@@ -278,7 +282,11 @@ fn v2_event_history_keeps_the_last_1000_events() {
         let mut rows = Vec::new();
         fixture
             .state
-            .apply(Command { caller, op }, &mut rows)
+            .apply(
+                Command { caller, op },
+                crate::state::Version::CURRENT,
+                &mut rows,
+            )
             .unwrap();
         rows.into_iter().for_each(|row| fixture.stored.put(row));
     }

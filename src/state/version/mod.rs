@@ -36,7 +36,8 @@ impl Version {
     /// skip revisions, leases and v2 keys count towards the quota, and the digest takes a checksum of many roles.
     pub const V0_6: Version = Version::new(0, 6);
 
-    /// Gatehouse 0.10. From this version on, a restored cluster also skips v2 indexes.
+    /// Gatehouse 0.10. From this version on, a restored cluster also skips v2 indexes, a transaction has a limit on
+    /// what it loads, a lease call needs an existing user, and a deleted v2 role leaves its users.
     pub const V0_10: Version = Version::new(0, 10);
 
     /// The newest version that this build supports. A release raises it only if members must agree on a change.

@@ -143,6 +143,7 @@ impl V2AuthFixture {
             let created = v2.send_as_root(&format!("PUT /v2/auth/roles/{name}"), &role.to_string());
             assert_eq!(created.status, 201, "{created:?}");
         }
+        v2.send_as_root("DELETE /v2/auth/users/u", "");
         v2.send_as_root(
             "PUT /v2/auth/users/u",
             r#"{"user":"u","password":"pw","roles":["r"]}"#,

@@ -269,3 +269,34 @@ fn member_without_quorum_serves_only_status_and_serializable_reads() {
         assert_eq!(i32::from(error.code()), 14, "{error}");
     });
 }
+
+#[test]
+fn client_of_all_members_avoids_one_that_has_restarted_without_its_peers() {
+    let mut cluster = GatehouseCluster::start(1, &[]);
+    let all = crate::etcdctl::EtcdctlRunner::anonymous(&cluster.addresses());
+    let mut lone = GatehouseCluster::start(2, &[]);
+    assert!(lone.members[0].terminate().success());
+    lone.members[1].kill();
+    lone.members[0].start();
+    let address = lone.members[0].address();
+    crate::harness::eventually("the member listens", || {
+        std::net::TcpStream::connect(&address).ok()
+    });
+    let healthy = cluster.members[0].address();
+    let both = all.with_endpoints(&format!("{address},{healthy}"));
+    for _ in 0..10 {
+        both.run("put key value").assert_stdout("OK\n");
+    }
+    let metrics = crate::transport::http::client::curl(&[
+        "--http2-prior-knowledge",
+        "--max-time",
+        "1",
+        &format!("http://{address}/metrics"),
+    ]);
+    assert!(metrics.contains("etcd_server_has_leader 0"), "{metrics}");
+    // Calls that need no quorum still work there, and the others are refused so that gRPC repeats them.
+    let alone = all.with_endpoints(&address);
+    alone.run("endpoint status").assert_contains(&address);
+    alone.run("put key value").assert_error(1, "rpc error: code = Unavailable desc = stream terminated by RST_STREAM with error code: REFUSED_STREAM");
+    cluster.members[0].assert_running();
+}

@@ -192,6 +192,15 @@ impl GrpcTestClient {
         first_message(responses.into_inner()).await.map(drop)
     }
 
+    /// Calls the RangeStream RPC and returns the stream of its responses.
+    pub(crate) async fn range_chunks(
+        &self,
+        range: pb::RangeRequest,
+    ) -> Result<tonic::Streaming<pb::RangeStreamResponse>, Status> {
+        let mut client = KvClient::new(self.channel.clone());
+        Ok(client.range_stream(self.request(range)).await?.into_inner())
+    }
+
     /// Calls the Observe RPC of etcd's Election service for the election `name`. The returned stream reports the
     /// current leader of that election, and then each later leader.
     pub(crate) async fn observe(
@@ -281,7 +290,8 @@ impl GrpcTestClient {
             request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
         });
         let request = self.request(tokio_stream::iter(messages.collect::<Vec<_>>()));
-        let mut client = WatchClient::new(self.channel.clone());
+        let mut client =
+            WatchClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
         let mut stream = client.watch(request).await?.into_inner();
         for _ in 0..count {
             let response = stream.message().await?.unwrap_or_default();

@@ -249,7 +249,7 @@ fn http_body_with_many_small_items_takes_little_memory() {
     }
 }
 
-fn txn_of(operations: impl IntoIterator<Item = TxnOp>) -> pb::TxnRequest {
+pub(super) fn txn_of(operations: impl IntoIterator<Item = TxnOp>) -> pb::TxnRequest {
     let operations = operations.into_iter();
     let success = operations.map(|op| pb::RequestOp { request: Some(op) });
     pb::TxnRequest {

@@ -14,3 +14,6 @@ mod hostile;
 
 /// Tests of the limits on one client.
 mod client_limits;
+
+/// Tests of the memory for responses, and of the cost of a log entry.
+mod response_budget;

@@ -82,6 +82,8 @@ impl CoverageHistoryBuilder {
             digest: 0,
             tokens: Box::default(),
             lease: None,
+            since_0_10: false,
+            deleted_role: "".into(),
         })));
     }
 

@@ -25,11 +25,13 @@ impl ReferenceModel {
             .filter(|_| is_valid)
             .ok_or(Refusal::InvalidToken)?;
         // Only a certificate can name a user that does not exist.
-        if self.accounts.user(&token.user).is_none()
-            && !touches_keys(op)
-            && !needs_identity_only(op)
-        {
-            return Err(Refusal::UserNotFound);
+        if self.accounts.user(&token.user).is_none() && !needs_identity_only(op) {
+            if !touches_keys(op) {
+                return Err(Refusal::UserNotFound);
+            }
+            if self.leases_need_user {
+                return Err(Refusal::PermissionDenied);
+            }
         }
         // A call that uses a lease also touches the keys attached to that lease.
         let expanded = &*self.keys.with_leased_keys(op);

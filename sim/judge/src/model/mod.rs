@@ -83,6 +83,8 @@ pub(crate) struct ReferenceModel {
     passwords: PasswordHistory,
     tokens: TokenTable,
     members: Membership,
+    /// Whether a certificate whose name is not a user is denied every call about leases.
+    pub(crate) leases_need_user: bool,
 }
 
 impl ReferenceModel {

@@ -140,6 +140,9 @@ pub struct Header {
     /// Limit on the time that `leader_restarts_leases` gives a lease, in seconds. etcd and releases up to 0.8 have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_restart_max_s: Option<u64>,
+    /// Whether a lease gets that time only from the first leader after its renewal. Up to release 0.9, each gave it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restarts_leases_once: bool,
     /// Whether a watch whose token becomes invalid must fail with its stream, so that its client resumes it. Releases up
     /// to 0.7 cancelled it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -327,7 +330,7 @@ impl History {
 
 // Histories hold millions of events, so large or rare data is boxed.
 const _: () = assert!(size_of::<Event>() <= 56);
-const _: () = assert!(size_of::<EntryAppliedEvent>() <= 128);
+const _: () = assert!(size_of::<EntryAppliedEvent>() <= 136);
 
 /// Kind and details of an event in a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -634,6 +637,13 @@ pub struct EntryAppliedEvent {
     /// For a `lease-expire` log entry, the lease that has expired. `None` for all other entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Box<LeaseExpiryDetails>>,
+    /// Whether the cluster version is at least 0.10 after the entry. A lease call then needs an existing user, and a
+    /// deleted v2 role leaves its users.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub since_0_10: bool,
+    /// The v2 role that the entry has deleted, if any.
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub deleted_role: Text,
 }
 
 /// Record of one member installing a snapshot.

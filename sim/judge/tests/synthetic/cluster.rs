@@ -125,6 +125,8 @@ impl<'a> FakeCluster<'a> {
             digest: (self.digest ^ request_id ^ index).wrapping_mul(0x9e37_79b9_7f4a_7c15),
             tokens: Box::default(),
             lease: None,
+            since_0_10: false,
+            deleted_role: "".into(),
         }
     }
 

@@ -64,6 +64,8 @@ pub enum GreedyKind {
     UnreadWatches,
     /// RangeStream calls that are never read.
     UnreadRanges,
+    /// Small transactions that each compare 6 MB of values.
+    CostlyTxns,
     /// Backups that are never read.
     UnreadBackups,
     /// Transactions of 1 MB. Only for clients that are alone.

@@ -26,7 +26,7 @@ const LASTING_TASKS: [(&str, u64, u64); 13] = [
     ("src/sim/runtime/mod.rs", 1, 0),
     ("src/platform/dedicated_thread.rs", 1, 0),
     ("src/server/listeners.rs", 2, 0),
-    ("src/server/mod.rs", 2, 0),
+    ("src/server/mod.rs", 3, 0),
     ("src/audit/mod.rs", 1, 0),
     ("src/credential/jwt.rs", 1, 0),
     // A peer has a connection for entries, one for heartbeats, and one for corruption checks, in each direction.

@@ -32,6 +32,8 @@ pub(super) fn applied_entry(
             .map(|command| token_notes(&command.op).into())
             .unwrap_or_default(),
         lease: command.and_then(|command| expired_lease(&command.op)),
+        since_0_10: meta.version >= state::Version::V0_10,
+        deleted_role: deleted_v2_role(applied),
     }))
 }
 
@@ -50,6 +52,14 @@ fn user(command: &Command) -> Text {
         CallerIdentity::User(user, _) => user.as_str().into(),
         CallerIdentity::Anonymous | CallerIdentity::Internal => Text::default(),
     }
+}
+
+fn deleted_v2_role(applied: &state::AppliedEntry) -> Text {
+    let name = applied.writes.iter().find_map(|write| match write {
+        state::StoreWrite::V2(state::v2::V2Row::Role(name, None)) => Some(name.as_str().into()),
+        _ => None,
+    });
+    name.unwrap_or_default()
 }
 
 fn decision(applied: &state::AppliedEntry) -> Text {

@@ -297,6 +297,7 @@ impl PeerSequence<'_> {
         expect_errors(response(self.peer.snapshot(part)).await, &errors)?;
         let errors = Vec::from_iter((cluster_id != 1).then_some(error));
         let digest = pb::DigestRequest {
+            wants_leases: false,
             cluster_id,
             index: self.last.0,
         };

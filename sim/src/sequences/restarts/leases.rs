@@ -9,19 +9,8 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::gatehousepb::{DigestRequest, peer_client::PeerClient};
 use gatehouse_plans::rng::Rng;
 use madsim::net::NetSim;
-use prost::Message;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::metadata::MetadataValue;
-
-/// The lease deadline that members exchange in the metadata of `Digest`.
-#[derive(Message)]
-struct PeerDeadline {
-    #[prost(int64, tag = "1")]
-    id: i64,
-    #[prost(uint64, tag = "3")]
-    remaining_nanos: u64,
-}
 
 impl RestartSequence<'_> {
     /// Returns the time that has passed of the lease's TTL, according to the cluster.
@@ -43,25 +32,20 @@ impl RestartSequence<'_> {
 
     /// Returns the lease's age by the deadline that a member reports to its peers.
     async fn uncorrected_lease_age(&mut self, at: usize) -> Checked<Duration> {
-        const KEY: &str = "gatehouse-lease-bin";
         let member = self.member(at);
-        let cluster_id = member.config.cluster_id;
-        let mut request = tonic::Request::new(DigestRequest {
-            cluster_id,
+        let request = DigestRequest {
+            cluster_id: member.config.cluster_id,
             index: 0,
-        });
-        let query = PeerDeadline {
-            id: LEASE,
-            remaining_nanos: 0,
+            wants_leases: true,
         };
-        let query = MetadataValue::from_bytes(&query.encode_to_vec());
-        request.metadata_mut().insert_bin(KEY, query);
         let response = PeerClient::new(member.connect_as_peer())
             .digest(request)
             .await;
-        let response = response.map_err(|status| status.to_string())?;
-        let deadline = (response.metadata().get_bin(KEY))
-            .and_then(|value| PeerDeadline::decode(value.to_bytes().ok()?).ok())
+        let leases = response
+            .map_err(|status| status.to_string())?
+            .into_inner()
+            .leases;
+        let deadline = (leases.iter().find(|lease| lease.id == LEASE))
             .ok_or("the member reports no deadline to its peers")?;
         let ttl = Duration::from_secs(LEASE_TTL.unsigned_abs());
         Ok(ttl.abs_diff(Duration::from_nanos(deadline.remaining_nanos)))

@@ -51,7 +51,8 @@ kinds! {
         Rejection::PermissionNotGiven, Rejection::RoleNotGranted, Rejection::PermissionNotGranted, Rejection::KeyNotFound,
         Rejection::LeaseNotFound, Rejection::LeaseExists, Rejection::LeaseTtlTooLarge, Rejection::MemberNotFound,
         Rejection::MemberExists, Rejection::PeerUrlExists, Rejection::NotALearner, Rejection::TooManyLearners,
-        Rejection::NotEnoughStarted, Rejection::NoSpace, Rejection::Corrupt, Rejection::Compacted, Rejection::FutureRevision
+        Rejection::NotEnoughStarted, Rejection::NoSpace, Rejection::Corrupt, Rejection::Compacted, Rejection::FutureRevision,
+        Rejection::TxnTooCostly
     }
 }
 

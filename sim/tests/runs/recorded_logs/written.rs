@@ -6,7 +6,7 @@ use gatehouse::state::*;
 /// The name of a log, its number of members, its first cluster version, and the operations that the cluster proposes.
 pub(super) type WrittenLog = (&'static str, u64, Version, Vec<Op>);
 
-pub(super) fn all() -> [WrittenLog; 6] {
+pub(super) fn all() -> [WrittenLog; 7] {
     let restored = vec![
         Op::SkipRevisions(1 << 40),
         Op::SkipRevisions(1 << 41),
@@ -17,6 +17,7 @@ pub(super) fn all() -> [WrittenLog; 6] {
         ("restored", 1, Version::CURRENT, restored),
         ("rejections", 1, Version::CURRENT, rejections()),
         ("transactions", 1, Version::CURRENT, transactions()),
+        ("costly", 1, Version::CURRENT, costly_transactions()),
         ("many-roles", 1, Version::CURRENT, many_roles()),
         ("v2-writes", 1, Version::CURRENT, v2_writes()),
     ]
@@ -83,6 +84,15 @@ fn transactions() -> Vec<Op> {
     let reads = filters.chain(sorted).chain(others);
     operations.extend(reads.map(|read| Op::Txn(Txn { success: vec![TxnOp::Range(read)], ..Txn::default() })));
     operations
+}
+
+/// The last transaction that may be applied, and the first that loads too much. Each key counts 256 bytes beside its own.
+#[rustfmt::skip]
+fn costly_transactions() -> Vec<Op> {
+    let put = |number: u16| TxnOp::Put(Put { key: format!("{number:03}").into(), ..Put::default() });
+    let compare = Compare { range: range("0", ":"), relation: CompareOperator::Greater, operand: CompareOperand::Version(0) };
+    let comparing = |times| Op::Txn(Txn { compares: vec![compare.clone(); times], ..Txn::default() });
+    vec![Op::Txn(Txn { success: (0..1_000).map(put).collect(), ..Txn::default() }), comparing(1_036), comparing(1_037)]
 }
 
 /// A user gains and loses so many roles that the state merges their keys, and the digest no longer lists them.

@@ -2,7 +2,8 @@
 
 use super::body;
 use super::codec::DynamicMessageCodec;
-use crate::api::grpc::RequestMemory;
+use crate::api::grpc::{JsonCall, RequestMemory};
+use crate::api::http::text_body::TextSender;
 use crate::api::service::Api;
 use crate::audit::{CallProtocol, ClientAddressAndProtocol};
 use crate::platform::{ClientAddress, ConnectionId, ExtraCall, RequestRouter};
@@ -26,6 +27,7 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 pub(super) struct JsonGatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
+    pub(super) sender: TextSender,
     api: Arc<Api>,
     services: RequestRouter,
     metadata: MetadataMap,
@@ -40,6 +42,7 @@ impl JsonGatewayCall {
         (api, services): (Arc<Api>, RequestRouter),
         headers: &HeaderMap,
         connection: &Extensions,
+        sender: TextSender,
     ) -> JsonGatewayCall {
         let mut forwarded = HeaderMap::new();
         for (name, value) in headers {
@@ -56,6 +59,8 @@ impl JsonGatewayCall {
         }
         let mut extensions = Extensions::default();
         extensions.insert(ConnectionId::of(connection));
+        extensions.insert(sender.delivery.clone());
+        extensions.insert(JsonCall);
         if let Some(extra) = connection.get::<ExtraCall>() {
             extensions.insert(*extra);
         }
@@ -68,6 +73,7 @@ impl JsonGatewayCall {
         JsonGatewayCall {
             method,
             body_bytes_max: body::bytes_max(api.request_bytes_max()),
+            sender,
             api,
             services,
             metadata: MetadataMap::from_headers(forwarded),
@@ -98,8 +104,7 @@ impl JsonGatewayCall {
         let service = self.method.parent_service().full_name().to_owned();
         let path = format!("/{service}/{}", self.method.name());
         (
-            // Responses come from the member's own services, so their size is not limited.
-            Grpc::new(self.services).max_decoding_message_size(usize::MAX),
+            Grpc::new(self.services),
             Request::from_parts(self.metadata, self.extensions, message),
             path.parse()
                 .expect("service and method names form a valid URI path"),

@@ -1,12 +1,16 @@
 //! Converts gateway messages between JSON and protobuf. The JSON mapping is that of `prost-reflect`.
 
 use super::body::has_too_many_values;
+use crate::platform::{ByteChain, blocking};
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions};
 use serde_json::Value;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+
+/// Size up to which a response is converted on a worker of the runtime.
+const INLINE_BYTES_MAX: usize = 1 << 20;
 
 /// Decodes a JSON body into a message. An empty body yields an empty message. As in etcd, unknown fields and any data
 /// after the message are ignored, unless the body has too many values. Nesting depth is limited by `serde_json`.
@@ -72,7 +76,28 @@ fn remove_unknown_fields(json: &mut Value, descriptor: &MessageDescriptor) {
     }
 }
 
-pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<(), Status> {
+/// Appends the JSON form of the `encoded` message to `text`.
+pub(super) fn encoded_to_json(
+    descriptor: MessageDescriptor,
+    encoded: ByteChain,
+    text: &mut ByteChain,
+) -> Result<(), Status> {
+    let is_large = encoded.remaining() > INLINE_BYTES_MAX;
+    let convert = || {
+        let message = DynamicMessage::decode(descriptor, encoded);
+        to_json(
+            &message.map_err(|error| Status::internal(error.to_string()))?,
+            text,
+        )
+    };
+    if is_large {
+        blocking(convert)
+    } else {
+        convert()
+    }
+}
+
+pub(super) fn to_json(message: &DynamicMessage, text: &mut ByteChain) -> Result<(), Status> {
     let names = SerializeOptions::new().use_proto_field_name(true);
     let mut json = serde_json::Serializer::new(text);
     let written = message.serialize_with_options(&mut json, &names);

@@ -16,6 +16,7 @@ mod unary;
 mod websocket;
 
 use super::response::plain;
+use super::text_body::TextSender;
 use crate::api::service::Api;
 use crate::platform::{CommonName, RequestRouter};
 use axum::Router;
@@ -65,14 +66,23 @@ async fn handle_request(
          and use a certificate without a CN\n";
         return plain(StatusCode::BAD_REQUEST, text);
     }
-    if is_socket {
-        let headers = websocket::with_token(request.headers().clone());
-        let call = JsonGatewayCall::new(method, (api, services), &headers, request.extensions());
-        return websocket::upgrade_connection(call, request);
-    }
     let (head, body) = request.into_parts();
+    if is_socket {
+        let headers = websocket::with_token(head.headers.clone());
+        let sender = TextSender::of_socket(&head);
+        let call =
+            JsonGatewayCall::new(method, (api, services), &headers, &head.extensions, sender);
+        return websocket::upgrade_connection(call, Request::from_parts(head, body));
+    }
+    let sender = TextSender::of(&head);
     dispatch_call(
-        JsonGatewayCall::new(method, (api, services), &head.headers, &head.extensions),
+        JsonGatewayCall::new(
+            method,
+            (api, services),
+            &head.headers,
+            &head.extensions,
+            sender,
+        ),
         body,
     )
     .await

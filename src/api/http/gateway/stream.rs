@@ -2,21 +2,25 @@
 
 use super::body;
 use super::call::JsonGatewayCall;
-use super::codec::{DecodedRequest, from_json, to_json};
+use super::codec::{DecodedRequest, encoded_to_json, from_json};
 use super::error::{stream_error_json, stream_error_response};
 use super::requests::JsonRequestStreamReader;
+use crate::api::grpc::{EncodedMessages, take_messages};
+use crate::platform::ByteChain;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
-use futures_util::stream::{self, Stream, StreamExt as _};
+use bytes::BufMut as _;
+use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_TYPE;
-use prost_reflect::DynamicMessage;
+use prost_reflect::MessageDescriptor;
 use std::pin::Pin;
 use tokio::sync::oneshot;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 /// Starts a streaming call and returns its HTTP response. It waits for the first message, so that an early error can
 /// set the HTTP status.
 pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
+    let sender = call.sender.clone();
     let mut responses = match start_stream(call, body).await {
         Ok(responses) => responses,
         Err(status) => return stream_error_response(&status),
@@ -29,15 +33,16 @@ pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
         let mut responses = responses?;
         match responses.next().await {
             Ok(line) => Some((line?, Some(responses))),
-            Err(status) => Some((
-                format!("{}\n", stream_error_json(&status)).into_bytes(),
-                None,
-            )),
+            Err(status) => {
+                let mut line = ByteChain::default();
+                line.put_slice(format!("{}\n", stream_error_json(&status)).as_bytes());
+                Some((line, None))
+            }
         }
     });
-    let lines = stream::iter(first).chain(rest).map(Ok::<_, !>);
+    let lines = stream::iter(first).chain(rest);
     let content_type = [(CONTENT_TYPE, "application/json")];
-    (content_type, Body::from_stream(lines)).into_response()
+    (content_type, sender.lines(lines)).into_response()
 }
 
 async fn start_stream(call: JsonGatewayCall, body: Body) -> Result<JsonLineStream, Status> {
@@ -52,11 +57,14 @@ async fn start_stream(call: JsonGatewayCall, body: Body) -> Result<JsonLineStrea
             let body = body::read_all(body, call.body_bytes_max, &mut call.memory()).await?;
             Box::pin(stream::iter([Ok(from_json(descriptor, &body)?)]))
         };
+    let response_type = call.method.output();
     let (mut services, request, path, codec) = call.into_request(requests);
     let Ok(()) = services.ready().await;
-    let responses = services.streaming(request, path, codec).await?;
+    let response = services.streaming(request, path, codec).await?;
+    let responses = take_messages(response.extensions());
     Ok(JsonLineStream {
-        responses: responses.into_inner(),
+        responses: responses.expect("the response of every stream carries its messages"),
+        response_type,
         request_error,
     })
 }
@@ -86,22 +94,24 @@ async fn next_request(state: RequestStreamState) -> Option<(DecodedRequest, Requ
 
 /// The responses of a streaming call, encoded as lines of JSON.
 struct JsonLineStream {
-    responses: Streaming<DynamicMessage>,
+    responses: EncodedMessages,
+    response_type: MessageDescriptor,
     /// Receives the error if one of the client's requests cannot be read.
     request_error: oneshot::Receiver<Status>,
 }
 
 impl JsonLineStream {
     /// Returns the next response as a line of JSON, or `None` at the end of the stream.
-    async fn next(&mut self) -> Result<Option<Vec<u8>>, Status> {
-        let response = match self.responses.message().await {
+    async fn next(&mut self) -> Result<Option<ByteChain>, Status> {
+        let response = match self.responses.try_next().await {
             Ok(Some(response)) => response,
             // The service only sees that the request stream broke, so prefer the specific read error.
             end => return self.request_error.try_recv().map_or(end.map(|_| None), Err),
         };
-        let mut line = b"{\"result\":".to_vec();
-        to_json(&response, &mut line)?;
-        line.extend_from_slice(b"}\n");
+        let mut line = ByteChain::default();
+        line.put_slice(b"{\"result\":");
+        encoded_to_json(self.response_type.clone(), response, &mut line)?;
+        line.put_slice(b"}\n");
         Ok(Some(line))
     }
 }

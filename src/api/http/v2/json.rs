@@ -4,7 +4,7 @@ use crate::api::service::Api;
 use crate::state::v2::{
     Path, Role, V2EventAction, V2KeyEvent, V2KeyOrDirectoryListing, V2NodeContent, V2TreeNode, text,
 };
-use crate::state::{RoleName, UserName};
+use crate::state::{KEY_BYTES, RoleName, UserName};
 use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, header};
 use serde_json::{Map, Value, json};
@@ -52,6 +52,19 @@ pub(super) fn action_name(action: V2EventAction) -> &'static str {
 /// Encodes the result of a v2 GET request as JSON. The result is either a single key or a directory tree.
 pub(super) fn get_result(api: &Api, tree: &V2KeyOrDirectoryListing) -> Value {
     json!({ "action": "get", "node": listing(api, tree) })
+}
+
+/// Returns the size that `tree` counts towards the memory for responses.
+pub(super) fn listing_bytes(tree: &V2KeyOrDirectoryListing) -> usize {
+    node_bytes(&tree.path, &tree.node) + tree.nodes.iter().map(listing_bytes).sum::<usize>()
+}
+
+pub(super) fn node_bytes(path: &Path, node: &V2TreeNode) -> usize {
+    let value = match &node.content {
+        V2NodeContent::Directory => 0,
+        V2NodeContent::Value(value) => value.len(),
+    };
+    KEY_BYTES + path.as_bytes().len() + value
 }
 
 fn listing(api: &Api, tree: &V2KeyOrDirectoryListing) -> Value {

@@ -5,16 +5,23 @@ use super::error::{
     VALUE_ON_REFRESH,
 };
 use super::form::{FormParams, invalid_value, parse_unsigned};
-use super::json::{Visible, action_name, event, get_result, json_line_response};
+use super::json::{
+    Visible, action_name, event, get_result, json_line_response, listing_bytes, node_bytes,
+};
+use super::large_response::{memory_of, refusal};
 use super::request::{V2HandlerState, decoded_path_suffix, not_allowed};
+use crate::api::http::text_body::TextSender;
+use crate::api::service::error::ApiError;
+use crate::api::service::response_budget::RETRY_DELAY;
 use crate::api::service::v2::V2ResponseHeaderValues;
 use crate::api::service::v2::watch::V2Watch;
+use crate::platform::ByteChain;
 use crate::state::v2::{
     KeyWrite, V2EventAction, V2KeyOrSubtree, V2WriteConditions, V2WriteMethod as Write,
 };
-use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
+use bytes::BufMut as _;
 use futures_util::stream;
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
@@ -179,12 +186,15 @@ impl V2HandlerState {
                 .api
                 .v2_watch(&request_context, params.scope, index)
                 .await?;
-            return Ok(self.watch_response(watch, params.stream));
+            return Ok(self.watch_response(head, watch, params.stream));
         }
         let (tree, indexes) = self
             .api
             .v2_read(&request_context, &params.scope, params.quorum)
             .await?;
+        if let Err(error) = memory_of(head).grow_to(listing_bytes(&tree)) {
+            return Ok(refusal(&error));
+        }
         let body = get_result(&self.api, &tree);
         Ok(with_index_headers(
             json_line_response(StatusCode::OK, &body),
@@ -196,18 +206,30 @@ impl V2HandlerState {
     /// for a streaming watch, one line per change.
     fn watch_response(
         &self,
+        head: &Parts,
         (watch, indexes): (V2Watch, V2ResponseHeaderValues),
         is_streaming: bool,
     ) -> Response {
         let api = std::sync::Arc::clone(&self.api);
-        let changes = stream::unfold((Some(watch), api), move |(watch, api)| async move {
+        let state = (Some(watch), api, memory_of(head));
+        let changes = stream::unfold(state, move |(watch, api, memory)| async move {
+            memory.release();
             let mut watch = watch?;
             let change = watch.next().await?;
-            let text = format!("{}\n", event(&api, &change, Visible::Everything));
-            Some((Ok::<_, !>(text), (is_streaming.then_some(watch), api)))
+            let nodes = change.previous.iter().chain([&change.node]);
+            let bytes = nodes.map(|node| node_bytes(&change.path, node)).sum();
+            while let Err(error) = memory.grow_to(bytes) {
+                if error != ApiError::NoResponseMemory {
+                    return None;
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            let mut line = ByteChain::default();
+            line.put_slice(format!("{}\n", event(&api, &change, Visible::Everything)).as_bytes());
+            Some((line, (is_streaming.then_some(watch), api, memory)))
         });
         let mut response = json_line_response(StatusCode::OK, &json!(null));
-        *response.body_mut() = Body::from_stream(changes);
+        *response.body_mut() = TextSender::of(head).lines(changes);
         response.headers_mut().remove(http::header::CONTENT_LENGTH);
         with_index_headers(response, indexes)
     }

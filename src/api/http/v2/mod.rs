@@ -6,6 +6,7 @@ mod error;
 mod form;
 mod json;
 mod keys;
+mod large_response;
 mod media_type;
 mod members;
 mod request;
@@ -43,6 +44,7 @@ pub(super) fn routes(api: Arc<Api>, auth: V2PermissionCheckMode) -> Router {
         .route("/v2/stats/self", any(members::self_statistics))
         .route("/v2/stats/leader", any(members::leader_statistics))
         .route("/v2/stats/store", any(members::store_statistics))
+        .route_layer(from_fn_with_state(v2.clone(), large_response::reserve))
         .route_layer(from_fn_with_state(v2.clone(), hold_until_caught_up))
         .with_state(v2)
 }

@@ -1,6 +1,7 @@
 //! Tracks the candidates of an election for an `Observe` stream.
 
 use crate::pb::mvccpb::{Event, KeyValue, event::EventType};
+use crate::state::KEY_BYTES;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -20,6 +21,11 @@ impl ElectionServiceCandidates {
             keys: keys.collect(),
             last_reported: None,
         }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let size = |kv: &KeyValue| KEY_BYTES + kv.key.len() + kv.value.len();
+        self.keys.values().map(size).sum()
     }
 
     /// Updates the set of election candidates from watch `events`. The events must be in revision order, and the events

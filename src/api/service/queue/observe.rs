@@ -3,6 +3,7 @@
 use super::super::Api;
 use super::super::call::{CallContext, CallFailure};
 use super::super::error::ApiError;
+use super::super::response_budget::ResponseMemory;
 use super::super::watch::{WatchCancelReason, WatchStreamHandler};
 use super::candidates::ElectionServiceCandidates;
 use super::entry::queue_range;
@@ -26,6 +27,8 @@ type CallFactory = Box<dyn Fn(&Api) -> CallContext + Send>;
 pub(in crate::api) struct ElectionServiceObserveStream {
     watch: WatchStreamHandler<WatchRequestStream, CallFactory>,
     candidates: ElectionServiceCandidates,
+    /// The reservation for `candidates`.
+    memory: Arc<ResponseMemory>,
     /// Header of the most recent watch response.
     header: ResponseHeader,
     ready: VecDeque<KeyValue>,
@@ -61,6 +64,7 @@ impl Api {
         };
         let messages: WatchRequestStream =
             Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
+        let memory = Arc::clone(self.response_memory(call));
         let call = call.clone();
         let begin: CallFactory = Box::new(move |_| call.clone());
         let mut candidates = ElectionServiceCandidates::new(found.kvs);
@@ -68,6 +72,7 @@ impl Api {
             watch: WatchStreamHandler::new(Arc::clone(self), messages, begin),
             ready: candidates.take_leader_update().into_iter().collect(),
             candidates,
+            memory,
             header,
         })
     }
@@ -105,13 +110,17 @@ impl ElectionServiceObserveStream {
             } = response.message;
             if canceled {
                 // The only remaining cause of a cancellation is compaction: the client read too slowly.
-                return Err(CallFailure {
-                    error: ApplyError::Compacted.into(),
-                    request_id: String::new(),
-                });
+                return Err(without_request_id(ApplyError::Compacted.into()));
             }
             self.header = header.unwrap_or(self.header);
             self.ready.extend(self.candidates.apply_events(events));
+            let reserved = self.memory.grow_to(self.candidates.bytes());
+            reserved.map_err(without_request_id)?;
         }
     }
+}
+
+fn without_request_id(error: ApiError) -> CallFailure {
+    let request_id = String::new();
+    CallFailure { error, request_id }
 }

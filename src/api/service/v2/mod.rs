@@ -346,7 +346,7 @@ impl Api {
         let owner = Owner::new(user, context.connection);
         let permits = self
             .limits
-            .admit_write(owner, bytes, is_grant, context.deadline)
+            .admit_write(owner, (bytes, bytes), is_grant, context.deadline)
             .await?;
         // The proposal releases its permits before the next grant can see its effect.
         let _room = permits.0.clone();

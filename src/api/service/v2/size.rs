@@ -12,7 +12,7 @@ impl Api {
         matches!(op, V2Op::Change(_)) && self.node.view().state.v2().check_admin(caller).is_ok()
     }
 
-    /// Like [`Api::check_grant_size`], for the v2 API. With `--v2-auth=receiver`, the log entry holds the whole role or
+    /// Like [`Api::check_auth_size`], for the v2 API. With `--v2-auth=receiver`, the log entry holds the whole role or
     /// user, so the limit on entries applies instead.
     pub(super) async fn v2_check_grant_size(
         &self,

@@ -2,7 +2,9 @@
 //! only as the client reads them. A slow client therefore never blocks other clients.
 
 mod active;
+mod batch_memory;
 mod client_needs;
+mod events;
 mod lagging;
 mod rejection;
 mod responses;
@@ -15,6 +17,7 @@ use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
 use super::limits;
+use super::response_budget::ResponseMemory;
 use super::token_validity::TokenValidity;
 use crate::audit::{AuditedRequestResources, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
@@ -27,7 +30,7 @@ use client_needs::{AfterRejection, may_be_proxy};
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
 use pb::watch_request::RequestUnion;
-use responses::{WatchOptions, cancelled, created, event_responses};
+use responses::{WatchOptions, cancelled, created};
 use resumption::stream_error;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -70,6 +73,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     lagging: VecDeque<LaggingWatch>,
     is_turn_of_lagging: bool,
     ready: VecDeque<WatchResponseWithCancelReason>,
+    /// The reservation for `ready`, and for the response that is being sent. It exists from the first watch on.
+    memory: Option<ResponseMemory>,
     /// Whether the client is still waiting for a progress notification that it requested. Such a notification covers
     /// all watches on the stream.
     progress_wanted: bool,
@@ -91,6 +96,8 @@ struct LaggingWatch {
     from: i64,
     /// Whether the watch has missed more than [`crate::tuning::watch_indexed_changes`] changes.
     scans_rows: bool,
+    /// If there was no memory for the next batch, how much it needs at least, and the revision that follows it.
+    unmet_need: Option<(usize, i64)>,
 }
 
 impl<M, B> WatchStreamHandler<M, B>
@@ -117,6 +124,7 @@ where
             lagging: VecDeque::new(),
             is_turn_of_lagging: false,
             ready: VecDeque::new(),
+            memory: None,
             progress_wanted: false,
             next_progress,
             token_validity: TokenValidity::default(),
@@ -176,7 +184,7 @@ where
             if !self.ready.front().is_some_and(|next| next.message.created) {
                 self.token_validity.check()?;
             }
-            if let Some(response) = self.ready.pop_front() {
+            if let Some(response) = self.take_ready()? {
                 return Ok(Some(response));
             }
             if let Some(failure) = &self.unavailable {
@@ -382,6 +390,7 @@ where
         }
         self.watches.insert(id, Box::new(watch));
         self.ids.insert(number, id);
+        self.memory = Some(self.api.new_response_memory(call));
         self.after_rejection = None;
         Ok(created(self.api.view_header(&view), id, None))
     }
@@ -449,52 +458,6 @@ where
         self.ids.remove(&watch.number);
         self.stream.close(watch.number);
         true
-    }
-
-    fn handle_update(&mut self, number: u64, update: WatchUpdate) -> Result<(), ApiError> {
-        let Some((id, watch)) = self
-            .ids
-            .get(&number)
-            .and_then(|id| Some((*id, self.watches.get_mut(id)?)))
-        else {
-            return Ok(());
-        };
-        let WatchUpdate {
-            changes,
-            behind,
-            ended,
-            view,
-        } = update;
-        let header = self.api.view_header(&view);
-        let (responses, left_out) = event_responses(&header, id, changes, &watch.options, &view)?;
-        if left_out.is_some() {
-            self.stream.read_from_store(number);
-        }
-        let behind = left_out.or(behind);
-        watch.note_sent(&responses);
-        watch.pending_cancellation = ended;
-        watch.is_lagging |= behind.is_some();
-        let is_lagging = watch.is_lagging;
-        self.deliver(responses);
-        if let Some(from) = behind {
-            self.lagging.push_back(LaggingWatch {
-                number,
-                from,
-                scans_rows: false,
-            });
-        } else if !is_lagging {
-            self.cancel_if_pending(id, &view);
-        }
-        Ok(())
-    }
-
-    fn deliver(&mut self, responses: Vec<WatchResponseWithCancelReason>) {
-        let events = responses
-            .iter()
-            .map(|response| response.message.events.len());
-        let events = events.sum::<usize>() as u64;
-        self.api.node.metrics().events.add(events);
-        self.ready.extend(responses);
     }
 
     /// Cancels watch `id` if the server has marked it for cancellation (`pending_cancellation`), for example because

@@ -2,22 +2,27 @@
 
 use super::super::call::CallFailure;
 use super::super::error::ApiError;
-use crate::node::ReadView;
+use super::batch_memory::BatchMemory;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
-use crate::state::{Caller, KeyAndRangeEnd, KvRecord, KvRevision, Range};
+use crate::state::{Caller, KEY_BYTES, KeyAndRangeEnd, KvRecord, KvRevision, Range};
 use crate::tuning;
 use crate::wire::response::key_value;
 use mvccpb::event::EventType;
 use pb::watch_create_request::FilterType;
 use prost::Message as _;
+use std::collections::VecDeque;
 
 /// A watch response together with the reason why the watch was cancelled, if it was. The reason is kept in structured
 /// form here. The transport layer converts it to text before it sends the response.
 pub(in crate::api) struct WatchResponseWithCancelReason {
     pub(in crate::api) message: pb::WatchResponse,
     pub(in crate::api) reason: Option<WatchCancelReason>,
+    /// The changes whose responses must follow this one at once. They are built only as the client reads.
+    pub(super) rest: Option<(Changes, WatchOptions)>,
 }
+
+pub(super) type Changes = VecDeque<(KvRevision, KvRecord)>;
 
 /// Reason why a watch was cancelled or could not be created.
 pub(in crate::api) enum WatchCancelReason {
@@ -30,6 +35,7 @@ pub(in crate::api) enum WatchCancelReason {
 
 /// The options that a client chose for a watch. They determine which events the client receives and how the responses
 /// are built.
+#[derive(Clone, Copy)]
 pub(super) struct WatchOptions {
     puts: bool,
     deletions: bool,
@@ -54,6 +60,7 @@ fn without_reason(message: pb::WatchResponse) -> WatchResponseWithCancelReason {
     WatchResponseWithCancelReason {
         message,
         reason: None,
+        rest: None,
     }
 }
 
@@ -71,6 +78,7 @@ pub(super) fn created(
             ..Default::default()
         },
         reason,
+        rest: None,
     }
 }
 
@@ -87,6 +95,7 @@ pub(super) fn cancelled(
             ..Default::default()
         },
         reason,
+        rest: None,
     }
 }
 
@@ -116,13 +125,16 @@ pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchResponseWith
 /// All events of one revision are put into the same response, unless the client has allowed fragmented responses.
 ///
 /// The limits on `changes` do not count previous values. If these exceed the limit of a stream, the later revisions are
-/// left out, and the first of them is returned too.
+/// left out, and the first of them is returned too. A watch with fragments instead gets only its first response, which
+/// carries the other changes.
+///
+/// The result must be discarded if `memory` has an unmet need.
 pub(super) fn event_responses(
     header: &pb::ResponseHeader,
     id: i64,
-    changes: Vec<(KvRevision, KvRecord)>,
+    mut changes: Changes,
     options: &WatchOptions,
-    view: &ReadView,
+    memory: &BatchMemory<'_>,
 ) -> Result<(Vec<WatchResponseWithCancelReason>, Option<i64>), ApiError> {
     let mut responses = Vec::new();
     let mut events: Vec<mvccpb::Event> = Vec::new();
@@ -137,7 +149,7 @@ pub(super) fn event_responses(
             ..Default::default()
         })
     };
-    for (at, record) in changes {
+    while let Some((at, record)) = changes.pop_front() {
         let wanted = if record.tombstone {
             options.deletions
         } else {
@@ -146,19 +158,32 @@ pub(super) fn event_responses(
         if !wanted {
             continue;
         }
-        if previous_bytes >= tuning::watch_stream_bytes() && at.main > last {
+        let may_end = at.main > last || options.fragment;
+        if may_end && memory.unmet_need().is_some() {
+            break;
+        }
+        if previous_bytes >= tuning::watch_stream_bytes() && at.main > last && !options.fragment {
             first_left_out = Some(at.main);
             break;
         }
-        if bytes >= tuning::watch_response_bytes() && (at.main > last || options.fragment) {
-            responses.push(build_response(&mut events, at.main == last));
+        if bytes >= tuning::watch_response_bytes() && may_end {
+            let mut response = build_response(&mut events, at.main == last);
+            if options.fragment {
+                changes.push_front((at, record));
+                response.rest = Some((changes, *options));
+                responses.push(response);
+                break;
+            }
+            responses.push(response);
             bytes = 0;
         }
-        let event = event(at, record, options.prev_kv, view)?;
-        bytes += event.encoded_len();
-        previous_bytes += event.prev_kv.as_ref().map_or(0, |kv| kv.value.len());
+        let event = event(at, record, options.prev_kv, memory)?;
         last = at.main;
-        events.push(event);
+        if memory.add(KEY_BYTES) {
+            bytes += event.encoded_len();
+            previous_bytes += event.prev_kv.as_ref().map_or(0, |kv| kv.value.len());
+            events.push(event);
+        }
     }
     if !events.is_empty() {
         responses.push(build_response(&mut events, false));
@@ -205,7 +230,7 @@ fn assert_sizes(
     let earlier = events().filter(|event| revision(event) != last);
     let limit = tuning::watch_stream_bytes();
     assert!(
-        earlier.map(previous).sum::<usize>() < limit,
+        options.fragment || earlier.map(previous).sum::<usize>() < limit,
         "only the previous values of the last revision may exceed the limit of a stream"
     );
     assert!(
@@ -219,11 +244,11 @@ fn event(
     at: KvRevision,
     record: KvRecord,
     prev_kv: bool,
-    view: &ReadView,
+    memory: &BatchMemory<'_>,
 ) -> Result<mvccpb::Event, ApiError> {
     let created = !record.tombstone && record.version == 1;
     let prev_kv = if prev_kv && !created {
-        previous(at, &record, view)?
+        previous(at, &record, memory)?
     } else {
         None
     };
@@ -251,10 +276,10 @@ fn event(
 fn previous(
     at: KvRevision,
     record: &KvRecord,
-    view: &ReadView,
+    memory: &BatchMemory<'_>,
 ) -> Result<Option<mvccpb::KeyValue>, ApiError> {
     let revision = at.main - 1;
-    if revision < view.state.meta().compact_revision.max(1) {
+    if revision < memory.view.state.meta().compact_revision.max(1) {
         return Ok(None);
     }
     let before = Range {
@@ -263,6 +288,9 @@ fn previous(
         ..Range::default()
     };
     // No further check is needed, because the watcher's permission to read this key was already checked.
-    let found = view.state.range(&Caller::INTERNAL, &before, &view.values)?;
+    let found = memory
+        .view
+        .state
+        .range(&Caller::INTERNAL, &before, memory)?;
     Ok(found.kvs.into_iter().next().map(key_value))
 }

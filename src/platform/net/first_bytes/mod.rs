@@ -15,6 +15,11 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 /// The connection preface that every HTTP/2 client sends first.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
+/// Upper bound on the size of the preface and the settings with which a client opens a connection.
+const OPENING_BYTES_MAX: usize = 512;
+
+const FRAME_HEADER_BYTES: usize = 9;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HttpVersion {
     Http1,
@@ -73,6 +78,33 @@ impl<S: AsyncRead + Unpin> StreamWithKnownHttpVersion<S> {
         };
         Ok((protocol, detected))
     }
+
+    /// Reads ahead until an HTTP/2 client has sent a request, or anything else than its opening frames. The future may be
+    /// dropped at any time without losing bytes.
+    pub(super) async fn wait_for_request(&mut self) {
+        let mut input = [0; OPENING_BYTES_MAX];
+        while let Some(filter) = &mut self.filter
+            && has_only_opening_frames(self.pending.make_contiguous())
+            && let Ok(count @ 1..) = self.stream.read(&mut input).await
+        {
+            let mut changed = VecDeque::new();
+            let unchanged = filter.feed(&input[..count], &mut changed);
+            self.pending.extend(&input[..unchanged]);
+            self.pending.append(&mut changed);
+        }
+    }
+}
+
+fn has_only_opening_frames(received: &[u8]) -> bool {
+    const HEADERS: u8 = 1;
+    let mut at = PREFACE.len();
+    while let Some(&[high, middle, low, kind]) = received.get(at..at + 4) {
+        if kind == HEADERS {
+            return false;
+        }
+        at += FRAME_HEADER_BYTES + u32::from_be_bytes([0, high, middle, low]) as usize;
+    }
+    received.len() < OPENING_BYTES_MAX
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for StreamWithKnownHttpVersion<S> {

@@ -1,9 +1,10 @@
 //! Compares the address from which a peer connects with the subject alternative names of its certificate.
 //!
 //! The rules are etcd's. A certificate without host names and IP addresses matches every address. Otherwise the address
-//! must be listed, or a listed name must resolve to it, or its reverse lookup must give a listed name.
+//! must be listed, or a listed name must resolve to it, or one of its own names must be listed.
 
 use super::cause::quoted;
+use super::reverse_lookup::names_of;
 use super::x509::Certificate;
 use std::net::IpAddr;
 use tokio::sync::{Semaphore, oneshot};
@@ -63,7 +64,7 @@ impl PeerAddressNotInCertificate {
                     .flatten()
                     .collect()
             };
-            let reverse = || dns_lookup::lookup_addr(&address).ok();
+            let reverse = || names_of(address);
             let _ = sender.send(resolves_to(&names, address, forward, reverse));
         });
         spawned.is_ok() && receiver.await.unwrap_or(false)
@@ -83,7 +84,7 @@ fn resolves_to(
     names: &[String],
     address: IpAddr,
     forward: impl Fn(&str) -> Vec<IpAddr>,
-    reverse: impl FnOnce() -> Option<String>,
+    reverse: impl FnOnce() -> Vec<String>,
 ) -> bool {
     let exact = names.iter().filter(|name| !name.starts_with("*."));
     if exact
@@ -92,17 +93,14 @@ fn resolves_to(
     {
         return true;
     }
-    let Some(found) = reverse() else {
-        return false;
-    };
-    let found = found.trim_end_matches('.').to_ascii_lowercase();
-    names
-        .iter()
-        .map(|name| name.to_ascii_lowercase())
-        .any(|name| match name.strip_prefix("*.") {
+    reverse().iter().any(|found| {
+        let found = found.trim_end_matches('.').to_ascii_lowercase();
+        let mut names = names.iter().map(|name| name.to_ascii_lowercase());
+        names.any(|name| match name.strip_prefix("*.") {
             Some(domain) => found.ends_with(&format!(".{domain}")),
             None => found == name,
         })
+    })
 }
 
 #[cfg(test)]
@@ -125,7 +123,13 @@ mod tests {
             ("*.etcd.svc", Some("etcd-0.other-etcd.svc"), false),
             ("*.etcd.svc", None, false),
         ] {
-            let lookup = || reverse.map(str::to_owned);
+            let lookup = || {
+                ["other.example"]
+                    .into_iter()
+                    .chain(reverse)
+                    .map(str::to_owned)
+                    .collect()
+            };
             let found = resolves_to(&[name.to_owned()], address, forward, lookup);
             assert_eq!(found, expected, "{name} {reverse:?}");
         }

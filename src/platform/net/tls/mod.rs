@@ -8,6 +8,7 @@ mod material;
 mod open_connections;
 mod policy;
 mod provider;
+mod reverse_lookup;
 mod rules;
 mod verifier;
 mod x509;

@@ -452,8 +452,12 @@ fn is_same(one: &EntryAppliedEvent, other: &EntryAppliedEvent) -> bool {
         digest,
         tokens,
         lease,
+        since_0_10,
+        deleted_role,
     } = one;
     *index == other.index
+        && *deleted_role == other.deleted_role
+        && *since_0_10 == other.since_0_10
         && *term == other.term
         && *request_id == other.request_id
         && *kind == other.kind

@@ -105,6 +105,7 @@ impl<'e> LogReplayer<'_, 'e> {
         if !self.pass.model.accounts().is_enabled() {
             self.pass.last_auth_disabled = index;
         }
+        self.pass.model.leases_need_user = entry.applied.since_0_10;
         state_after::compare(&self.pass, self.findings, entry)
     }
 

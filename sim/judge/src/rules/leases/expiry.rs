@@ -2,7 +2,7 @@
 //!
 //! A lease must not expire before its TTL has passed on the leader's clock. The TTL counts from the lease's last
 //! renewal. If the history's header sets `leader_restarts_leases`, the TTL also starts again when a leader is elected,
-//! but counts at most `lease_restart_max_s`.
+//! but counts at most `lease_restart_max_s`. With `restarts_leases_once`, only the first leader after the renewal counts.
 //! In a stable cluster, a lease must not outlive its TTL either (P17). A lease must not expire if a renewal was sent in
 //! time to a stable cluster (P21).
 
@@ -49,8 +49,15 @@ pub(super) fn check(
     if let Some(expiry) = lease.end.filter(|end| end.call.is_none()) {
         check_pending_renewals(evidence, lease, expiry, findings);
         // Only the leader of the entry's term can have proposed the expiry.
-        let election = evidence.elections.get(&expiry.applied.term);
+        let mut term = expiry.applied.term;
         let header = &evidence.history.header;
+        if header.restarts_leases_once {
+            let later = (lease.start.applied.index..expiry.applied.index)
+                .filter_map(|index| Some(evidence.log.entry(index)?.applied.term))
+                .find(|term| *term > lease.start.applied.term);
+            term = later.unwrap_or(term);
+        }
+        let election = evidence.elections.get(&term);
         let restart = election
             .filter(|_| header.leader_restarts_leases)
             .map(|(_, elected)| {

@@ -40,7 +40,7 @@ impl V2AuthState {
             }
             V2Request::CreateRole(name, _)
             | V2Request::UpdateRole { name, .. }
-            | V2Request::DeleteRole(name)
+            | V2Request::DeleteRole(name, _)
                 if name == ROOT =>
             {
                 return Err(V2Refusal::RootRoleChanged);
@@ -51,9 +51,12 @@ impl V2AuthState {
                 grant,
                 revoke,
             } => self.update_role(name, grant, revoke)?,
-            V2Request::DeleteRole(name) => {
+            V2Request::DeleteRole(name, leaves_users) => {
                 let removed = self.roles.remove(name);
                 removed.ok_or_else(|| V2Refusal::NoRoleToDelete(name.clone()))?;
+                for user in self.users.values_mut().filter(|_| *leaves_users) {
+                    user.roles.remove(name);
+                }
             }
             _ => {}
         }

@@ -24,6 +24,7 @@ mod tests;
 use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::facts::timeline::Timeline;
 use crate::linearizability::{History as Calls, PendingCallHandle, check_with_minimiser_limit};
+use crate::record::RuleSet;
 use crate::record::words::describe_v2_request;
 use crate::record::{GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
 use crate::report::coverage::{Rule, RuleCoverage};
@@ -36,6 +37,7 @@ use call::{
 use model::V2Model;
 use request::V2Request;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Id of the correctness property that a wrong response of the v2 API violates. The checker's verdict reports this id.
 const PROPERTY: &str = "P20";
@@ -113,7 +115,7 @@ fn read(history: &History, denied: &BTreeSet<u64>, with_context: bool) -> Calls<
     let mut changes: Vec<(u64, u64)> = Vec::new();
     let mut certificates: BTreeMap<&Text, &Text> = BTreeMap::new();
     let returned_values = returned_values(history);
-    for event in &history.events {
+    for (position, event) in history.events.iter().enumerate() {
         match &event.what {
             HistoryEventKind::Invoke {
                 call,
@@ -125,6 +127,9 @@ fn read(history: &History, denied: &BTreeSet<u64>, with_context: bool) -> Calls<
                 let Some(mut v2_call) = model_call(op, &returned_values) else {
                     continue;
                 };
+                if let V2Request::DeleteRole(role, leaves_users) = &mut v2_call.request {
+                    *leaves_users = deletion_leaves_users(history, position, role);
+                }
                 let known = |here: bool| {
                     let known = changes.iter().filter(|(_, at)| !here || at == member);
                     known.map(|(change, _)| *change).collect()
@@ -192,6 +197,24 @@ fn read(history: &History, denied: &BTreeSet<u64>, with_context: bool) -> Calls<
 fn lacks_v2_api(history: &History, outcome: &Outcome) -> bool {
     history.header.versions.iter().any(|it| it == "0.1")
         && matches!(outcome, Outcome::Refused { message, .. } if message.trim_end() == "404 Not Found:")
+}
+
+/// Whether a deletion of `role`, sent at the event `position`, also takes the role from its users. That depends on the
+/// cluster version at the next log entry that deletes the role. Without a log, it depends on the rules.
+fn deletion_leaves_users(history: &History, position: usize, role: &Text) -> bool {
+    let deletions = |range: Range<usize>| {
+        history.events[range]
+            .iter()
+            .filter_map(|event| match &event.what {
+                HistoryEventKind::Applied(entry) if entry.deleted_role == *role => Some(entry),
+                _ => None,
+            })
+    };
+    let earlier = deletions(0..position).map(|entry| entry.index).max();
+    let next = deletions(position..history.events.len()).find(|entry| Some(entry.index) > earlier);
+    next.map_or(history.header.rules == Some(RuleSet::Gatehouse), |entry| {
+        entry.since_0_10
+    })
 }
 
 fn is_v2_call(op: &Op) -> bool {

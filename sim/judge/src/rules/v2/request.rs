@@ -73,7 +73,8 @@ pub(super) enum V2Request {
         grant: V2Patterns,
         revoke: V2Patterns,
     },
-    DeleteRole(Text),
+    /// The flag says whether the role also leaves its users.
+    DeleteRole(Text, bool),
     GetRole(Text),
     ListRoles,
 }
@@ -119,7 +120,7 @@ impl V2Request {
             V2Ask::Role { role, read, write } => {
                 V2Request::CreateRole(role, V2Patterns { read, write })
             }
-            V2Ask::RoleDelete { role } => V2Request::DeleteRole(role),
+            V2Ask::RoleDelete { role } => V2Request::DeleteRole(role, false),
             V2Ask::Allow { role, pattern } => update_role(role, both(pattern), none),
             V2Ask::Forbid { role, pattern } => update_role(role, none, both(pattern)),
             V2Ask::Enable {} => V2Request::Enable,

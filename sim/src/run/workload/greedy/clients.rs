@@ -44,19 +44,46 @@ async fn call(session: &Session, kind: GreedyKind) {
         GreedyKind::UnfinishedPuts => keep(unfinished_put(session).await).await,
         GreedyKind::LargePuts => drop(session.put("greedy", 200_000).await),
         GreedyKind::Logins => drop(session.log_in("greedy", "wrong").await),
+        GreedyKind::CostlyTxns => drop(session.kv().txn(session.request(costly_txn())).await),
         GreedyKind::UnreadRanges => {
-            let range = pb::RangeRequest {
-                key: "bulk/".into(),
-                range_end: "bulk0".into(),
-                ..Default::default()
-            };
-            keep(session.kv().range_stream(session.request(range)).await).await;
+            keep(
+                session
+                    .kv()
+                    .range_stream(session.request(bulk_range()))
+                    .await,
+            )
+            .await;
         }
         GreedyKind::UnreadBackups => {
             let request = session.request(pb::SnapshotRequest {});
             keep(session.maintenance().snapshot(request).await).await;
         }
         _ => drop(session.kv().put(session.request(put("greedy", 1))).await),
+    }
+}
+
+pub(super) fn bulk_range() -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: "bulk/".into(),
+        range_end: "bulk0".into(),
+        ..Default::default()
+    }
+}
+
+fn costly_txn() -> pb::TxnRequest {
+    let pb::RangeRequest { key, range_end, .. } = bulk_range();
+    let compare = pb::Compare {
+        result: pb::compare::CompareResult::NotEqual.into(),
+        target: pb::compare::CompareTarget::Value.into(),
+        target_union: Some(pb::compare::TargetUnion::Value("other".into())),
+        key,
+        range_end,
+    };
+    let request = Some(pb::request_op::Request::RequestPut(put("greedy", 1)));
+    pb::TxnRequest {
+        compare: vec![compare],
+        success: vec![pb::RequestOp { request }],
+        failure: Vec::new(),
     }
 }
 

@@ -44,6 +44,12 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// `docs/running.md`: a backup ends "if its client does not read for 60 s".
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// `docs/running.md`: a client gives way if it "has not read for 30 s".
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Number of unread RangeStreams, of one chunk of 1 MiB each, that exceed a simulated member's memory for responses.
+const UNREAD_RANGES_MAX: u64 = 40;
+
 struct GreedyRun {
     spec: GreedySpec,
     cluster: SimulatedCluster,
@@ -127,6 +133,7 @@ impl GreedyRun {
         for member in 1..=self.cluster.size() {
             self.check_queued_events(member).await?;
         }
+        self.check_unread_ranges(greedy.as_deref()).await?;
         if setup::needs_bulk_keys(&self.spec) {
             self.check_store(root.as_deref()).await?;
         }
@@ -202,7 +209,10 @@ impl GreedyRun {
             client.token == GreedyToken::Valid
                 && matches!(
                     client.kind,
-                    GreedyKind::Puts | GreedyKind::LargePuts | GreedyKind::Renewals
+                    GreedyKind::Puts
+                        | GreedyKind::LargePuts
+                        | GreedyKind::CostlyTxns
+                        | GreedyKind::Renewals
                 )
         };
         let valid = self.spec.clients.iter().filter(|client| writes(client));
@@ -236,6 +246,28 @@ impl GreedyRun {
             return Err(self.fail(&[member], format!(
                 "n{member} has queued {queued} events of {WATCHED_VALUE_BYTES} bytes for {watches} watches, above its limit"
             )));
+        }
+        Ok(())
+    }
+
+    /// Checks that many unread RangeStreams fill their user's memory for responses, but only for a time.
+    async fn check_unread_ranges(&self, token: Option<&str>) -> Result<(), Abandoned> {
+        let fills_memory = |client: &&GreedyClient| {
+            (client.kind, client.token) == (GreedyKind::UnreadRanges, GreedyToken::Valid)
+                && client.connections * client.count >= UNREAD_RANGES_MAX
+        };
+        for GreedyClient { member, .. } in self.spec.clients.iter().filter(fills_memory) {
+            let session = self.connect(*member, token);
+            let read = async || {
+                let mut keys = session.kv().max_decoding_message_size(usize::MAX);
+                keys.range(session.request(clients::bulk_range())).await
+            };
+            if read().await.is_ok() {
+                let sentence = format!("n{member} does not count its unread RangeStreams");
+                return Err(self.fail(&[*member], sentence));
+            }
+            sleep(UNREAD_TIMEOUT + self.limit).await;
+            (self.timer(ADMIN_TIMEOUT).call("large read", read())).await?;
         }
         Ok(())
     }

@@ -21,7 +21,14 @@ pub(super) fn has_kind(spec: &GreedySpec, kinds: &[GreedyKind]) -> bool {
 }
 
 pub(super) fn needs_bulk_keys(spec: &GreedySpec) -> bool {
-    has_kind(spec, &[GreedyKind::UnreadRanges, GreedyKind::UnreadBackups])
+    has_kind(
+        spec,
+        &[
+            GreedyKind::UnreadRanges,
+            GreedyKind::UnreadBackups,
+            GreedyKind::CostlyTxns,
+        ],
+    )
 }
 
 pub(super) async fn prepare(session: &Session, spec: &GreedySpec) -> Result<(), Status> {

@@ -348,6 +348,8 @@ impl TestHistoryBuilder {
             digest: index * 7919 + request_id,
             tokens: Box::default(),
             lease: None,
+            since_0_10: false,
+            deleted_role: "".into(),
         }
     }
 

@@ -94,6 +94,8 @@ event_line! {
     auth_revision: u64,
     auth_enabled: bool,
     compacted: i64,
+    since_0_10: bool,
+    deleted_role: Text,
     kv_revision: i64,
     digest: u64,
     tokens: Box<[RefreshedOrExpiredToken]>,
@@ -193,7 +195,8 @@ impl EventLine {
             }),
             EventKind::Applied => E::Applied(Box::new(take!(EntryAppliedEvent {
                 member, index, term, request_id, kind, user, header_auth_revision, decision, auth_revision,
-                auth_enabled, kv_revision, digest; compacted or default, tokens or default, lease
+                auth_enabled, kv_revision, digest; compacted or default, tokens or default, lease,
+                since_0_10 or default, deleted_role or default
             }))),
             EventKind::Started => take!(E::Started { member, index }),
             EventKind::Truncated => take!(E::Truncated {

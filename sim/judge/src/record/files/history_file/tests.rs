@@ -115,6 +115,8 @@ fn member_events() -> Vec<HistoryEventKind> {
         digest: u64::MAX,
         tokens: Box::default(),
         lease: None,
+        since_0_10: false,
+        deleted_role: "".into(),
     };
     let expiry = EntryAppliedEvent {
         index: 4,
@@ -322,6 +324,7 @@ fn saved_history_loads_unchanged() {
         retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
         lease_restart_max_s: Some(60),
+        restarts_leases_once: true,
         resumes_after_login: true,
         checks_backups_per_entry: true,
         ends_every_stream: true,
