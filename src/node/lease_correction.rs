@@ -64,8 +64,8 @@ impl Node {
         }
         let (late, index) = shared.lease_clock.late();
         let (view, leader) = (self.view(), self.status().leader);
-        // A peer at this index has seen every election that this member has.
         let index = index.max(view.applied_index());
+        let term = view.state.meta().applied_term;
         let peers: Vec<_> = (view.state.members())
             .filter(|(peer, member)| *peer != self.member_id() && !member.name.is_empty())
             .map(|(peer, member)| (peer, addresses_in(&member.peer_urls)))
@@ -83,7 +83,10 @@ impl Node {
         while let Some(Some((peer, result))) = timeout_at(end, calls.next()).await {
             let Ok(report) = result else { continue };
             unanswered -= 1;
-            let accurate = BTreeSet::from_iter(shared.lease_clock.adopt(index, &report));
+            let Some(accurate) = shared.lease_clock.adopt(index, term, &report) else {
+                return;
+            };
+            let accurate = BTreeSet::from_iter(accurate);
             // A follower may have learnt of a commit late, but the leader has not.
             let is_final = peer == leader && late.is_subset(&accurate);
             confirmed.extend(accurate);

@@ -111,18 +111,25 @@ impl<K: Ord> Share<K> {
     pub(crate) fn merge(&mut self, mut other: Share<K>) {
         self.amount += std::mem::take(&mut other.amount);
     }
-}
 
-impl<K: Ord> Drop for Share<K> {
-    fn drop(&mut self) {
+    /// Releases what the share has beyond `amount`.
+    pub(crate) fn shrink_to(&mut self, amount: usize) {
+        let released = self.amount.saturating_sub(amount);
+        self.amount -= released;
         let mut usage = lock(&self.limit.0);
-        usage.used -= self.amount;
+        usage.used -= released;
         if let Some(held) = usage.held.get_mut(&self.owner) {
-            *held -= self.amount;
+            *held -= released;
             if *held == 0 {
                 usage.held.remove(&self.owner);
             }
         }
+    }
+}
+
+impl<K: Ord> Drop for Share<K> {
+    fn drop(&mut self) {
+        self.shrink_to(0);
     }
 }
 

@@ -129,6 +129,14 @@ impl CallContext {
         )
     }
 
+    /// Releases the memory for the response of a step of a composite call. The client never gets that response, and the
+    /// call may wait for long afterwards.
+    pub(super) fn release_step_memory(&self) {
+        if let Some(memory) = self.response_memory.get().filter(|_| self.is_composite()) {
+            memory.release();
+        }
+    }
+
     pub(super) fn set_token_validity(&self, validity: TokenValidity) {
         // A call that is resolved again has the same token.
         let _ = self.token_validity.set(validity);

@@ -278,6 +278,7 @@ impl Api {
         };
         outcome.note_in(call.audit());
         call.applied_write.get_or_init(|| ());
+        call.release_step_memory();
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {
             // Report that the token is invalid. Otherwise the client would never log in again.

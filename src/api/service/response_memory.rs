@@ -47,11 +47,16 @@ impl Api {
                 None => (loaded.get() <= limit).then(|| Ok(result?)),
             }
         };
-        if !is_large && let Some(result) = read_up_to(scaled(INLINE_BYTES_MAX)) {
-            return result;
+        let mut result = (!is_large)
+            .then(|| read_up_to(scaled(INLINE_BYTES_MAX)))
+            .flatten();
+        if result.is_none() {
+            result = self
+                .run_beside_calls(call, true, || read_up_to(usize::MAX))
+                .await;
         }
-        let result = self.run_beside_calls(call, true, || read_up_to(usize::MAX));
-        result.await.expect("the read has no limit")
+        call.release_step_memory();
+        result.expect("the second read has no limit")
     }
 
     /// Reserves the memory for the keys that the write `op` would return in `view`, unless `caller` may not make it.

@@ -19,6 +19,8 @@ pub(in crate::node) struct LeaseDeadlines {
     /// Index of the first entry of the latest applied term, or 0 if that is unknown. A lease whose renewal is older has had
     /// its grace.
     pub(super) term_start_index: u64,
+    /// The latest term whose election has changed the deadlines. Those that a peer had before it are outdated.
+    pub(super) election_term: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -110,7 +112,10 @@ impl LeaseDeadlines {
             && lease.record.renewed_index <= late_index
         {
             let latest = now + recorded_remaining_time(&lease.record) + Duration::from_secs(1);
-            self.shorten(id, lease, latest);
+            let grace =
+                (self.grace_began).filter(|(_, first)| lease.record.renewed_index >= *first);
+            let grace_end = grace.map(|(at, _)| at + election_grace(&lease.record));
+            self.shorten(id, lease, latest.max(grace_end.unwrap_or_default()));
         }
     }
 
@@ -126,16 +131,14 @@ impl LeaseDeadlines {
             self.grace_began = Some((now, self.term_start_index));
         }
         for lease in self.leases.values_mut() {
-            let earliest = now + election_grace(&lease.record);
+            let mut earliest = now + election_grace(&lease.record);
             if lease.record.renewed_index < self.term_start_index {
-                lease.deadline = lease
-                    .deadline
-                    .max(earliest.min(lease.deadline + without_leader));
-                lease.set_late_at = lease.set_late_at.max(set_late_at);
-                continue;
+                earliest = earliest.min(lease.deadline + without_leader);
             }
-            if lease.deadline <= earliest {
-                (lease.deadline, lease.set_late_at) = (earliest, set_late_at);
+            if lease.deadline < earliest {
+                lease.deadline = earliest;
+                // A late deadline stays so: this member may not know that the lease has had its grace.
+                lease.set_late_at = lease.set_late_at.max(set_late_at);
             }
         }
         let leases = self.leases.iter();
@@ -210,12 +213,9 @@ impl LeaseDeadlines {
         self.order.range(..=(moment, i64::MAX))
     }
 
-    /// Shortens the deadline of `lease` to `latest`, but not to before the end of a postponement or a grace.
+    /// Shortens the deadline of `lease` to `latest`, but not to before the end of a postponement.
     fn shorten(&mut self, id: i64, mut lease: TrackedLease, latest: Duration) {
-        let grace = (self.grace_began).filter(|(_, first)| lease.record.renewed_index >= *first);
-        let grace_end = grace.map(|(at, _)| at + election_grace(&lease.record));
-        let earliest = self.postponed_until.max(grace_end.unwrap_or_default());
-        lease.deadline = lease.deadline.min(latest.max(earliest));
+        lease.deadline = lease.deadline.min(latest.max(self.postponed_until));
         self.set(id, lease);
     }
 
@@ -340,9 +340,9 @@ mod tests {
         let left = |it: &LeaseDeadlines| [7, 8, 9].map(|id| it.remaining_time(seconds(50), id));
         deadlines.extend(seconds(50), seconds(2), None);
         assert_eq!(left(&deadlines), [10, 60, 150].map(|it| Some(seconds(it))));
-        // A peer may not have heard of the election yet.
-        deadlines.adopt(9, 1, seconds(70));
-        assert_eq!(left(&deadlines), [10, 60, 60].map(|it| Some(seconds(it))));
+        // A peer may know that a lease has had its grace.
+        deadlines.adopt(8, 1, seconds(70));
+        assert_eq!(left(&deadlines), [10, 20, 150].map(|it| Some(seconds(it))));
     }
 
     #[test]

@@ -210,7 +210,9 @@ impl LeaseExpirer {
         let without_leader = std::mem::take(&mut self.without_leader);
         if !self.skips_grace {
             let now = self.clock.clock.mono();
-            (self.clock.deadlines()).extend(now, without_leader, set_late_at);
+            let mut deadlines = self.clock.deadlines();
+            deadlines.extend(now, without_leader, set_late_at);
+            deadlines.election_term = self.last_led.0;
         }
         if set_late_at.is_some() {
             self.clock.set_late.notify_one();

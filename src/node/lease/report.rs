@@ -38,10 +38,18 @@ impl SharedLeaseDeadlines {
         self.set_late.notified().await;
     }
 
-    /// Shortens the deadlines that were set late up to `index` to those of a peer that has applied that index. Returns the
-    /// leases for which the peer's are accurate.
-    pub(in crate::node) fn adopt(&self, index: u64, report: &DigestResponse) -> Vec<i64> {
+    /// Shortens the deadlines that were set late up to `index` to those of a peer that has applied that index and an entry
+    /// of `term`. Returns the leases for which the peer's are accurate, or `None` if there has been a later election.
+    pub(in crate::node) fn adopt(
+        &self,
+        index: u64,
+        term: u64,
+        report: &DigestResponse,
+    ) -> Option<Vec<i64>> {
         let (mut deadlines, now) = (self.deadlines(), self.clock.mono());
+        if deadlines.election_term > term {
+            return None;
+        }
         if report.term_start_index <= index {
             deadlines.term_start_index = deadlines.term_start_index.max(report.term_start_index);
         }
@@ -54,7 +62,7 @@ impl SharedLeaseDeadlines {
                 accurate.extend((!reported.may_be_late).then_some(reported.id));
             }
         }
-        accurate
+        Some(accurate)
     }
 
     /// Records that the deadlines of `leases`, if they were set late up to `index`, need no further correction.

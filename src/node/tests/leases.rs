@@ -158,15 +158,26 @@ fn long_lease_expires_although_the_leader_keeps_changing() {
         simulate(8, 0.0, move || async move {
             let cluster = NodeTestCluster::start(3, 8);
             grant(&cluster.node(cluster.leader().await).await, LEASE, 400).await;
-            for (wait, expected) in [(FIRST_CHECKPOINT, 85..=100), (50 * SECOND, 55..=60)] {
+            // The first election is the only one that could give the lease a minute.
+            for (wait, expected) in [(FIRST_CHECKPOINT, 85..=100), (50 * SECOND, 35..=50)] {
                 sleep(wait).await;
                 let leader = cluster.leader().await;
+                // After these entries, a restart no longer replays the start of the term.
+                for id in 0..20 {
+                    let id = LEASE + id + i64::try_from(wait.as_secs()).unwrap();
+                    grant(&cluster.node(leader).await, id, 5).await;
+                }
                 let ids = cluster.ids().filter(|id| restarts_all || *id == leader);
                 ids.clone().for_each(|id| cluster.crash(id));
                 ids.for_each(|id| cluster.restart(id));
                 sleep(3 * SECOND).await;
-                let node = cluster.node(cluster.leader().await).await;
-                let left = node.lease_time_left(LEASE).unwrap().as_secs();
+                cluster.leader().await;
+                let node = cluster.node(leader).await;
+                let corrected = async move {
+                    node.barrier(Instant::now() + TIMEOUT).await.unwrap();
+                    node.corrected_lease_times(LEASE).await
+                };
+                let left = cluster.run_on(leader, corrected).await.unwrap().1.as_secs();
                 let is_reset = restarts_all && (85..=100).contains(&left);
                 assert!(expected.contains(&left) || is_reset, "{left}");
             }

@@ -140,6 +140,55 @@ fn watches_of_a_large_deletion_take_turns_and_only_an_unsendable_one_ends() {
 }
 
 #[test]
+fn watch_gets_the_revisions_before_one_that_can_never_fit() {
+    let cluster = member_with(70, &[BUDGET]);
+    let client = GrpcTestClient::anonymous(&cluster.addresses());
+    block_on(async {
+        let first = client
+            .set("k00", "")
+            .await
+            .unwrap()
+            .header
+            .unwrap()
+            .revision;
+        let all = pb::DeleteRangeRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            prev_kv: false,
+        };
+        client.delete_range(all).await.unwrap();
+        for _ in 0..5 {
+            client.set("k00", "").await.unwrap();
+        }
+        let mut creates = watch_all(false);
+        creates[0].start_revision = first;
+        let mut stream = client.open_watches(creates).await.unwrap();
+        assert_eq!(stream.message().await.unwrap().unwrap().events.len(), 1);
+        assert_eq!(
+            stream.message().await.unwrap().unwrap().compact_revision,
+            first + 2
+        );
+    });
+}
+
+#[test]
+fn idle_observer_holds_no_memory_for_responses() {
+    let cluster = member_with(40, &[BUDGET]);
+    let client = GrpcTestClient::anonymous(&cluster.addresses());
+    block_on(async {
+        for key in 0..40 {
+            client
+                .set(&format!("e/{key}"), &"v".repeat(MB))
+                .await
+                .unwrap();
+        }
+        let _idle = client.observe("e").await.unwrap();
+        let sent = client.range(all_keys()).await.unwrap_err();
+        assert!(sent.message().contains("length too large"), "{sent}");
+    });
+}
+
+#[test]
 fn unread_range_streams_count_towards_the_budget() {
     let cluster = member_with(20, &[BUDGET]);
     let client = GrpcTestClient::anonymous(&cluster.addresses());
@@ -169,7 +218,7 @@ fn client_that_stops_reading_loses_its_share_and_a_slow_one_keeps_it() {
     let began = Instant::now();
     while request().1 != "200" {
         assert!(began.elapsed() < Duration::from_secs(55));
-        slow.read_exact(&mut vec![0; 300_000]).unwrap();
+        slow.read_exact(&mut vec![0; 20_000]).unwrap();
         std::thread::sleep(Duration::from_secs(1));
     }
     assert!(began.elapsed() > Duration::from_secs(20));

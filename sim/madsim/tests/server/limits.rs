@@ -15,7 +15,6 @@ use tower::ServiceExt as _;
 
 const QUOTA: u64 = 20_000;
 const NO_SPACE: Option<(i32, &str)> = Some((8, "etcdserver: mvcc: database space exceeded"));
-const TOO_MANY: Option<(i32, &str)> = Some((2, "etcdserver: too many requests"));
 
 async fn used_bytes() -> f64 {
     sleep(Duration::from_secs(1)).await;
@@ -313,15 +312,20 @@ impl TestClient {
     }
 }
 
-/// With this divisor, one response may have 2.1 MB, all together 2.7 MB, and one over 67 kB is measured first.
-const DIVISOR: usize = 1_000;
+/// With this divisor, one response may have 3.6 MB, which is more than a client's window, and all together 4.5 MB.
+const DIVISOR: usize = 600;
+
+const NO_MEMORY: Option<(i32, &str)> = Some((
+    8,
+    "etcdserver: the memory for responses (--response-memory-bytes) is in use; try again later, or read fewer keys",
+));
 
 #[test]
 fn response_beyond_the_limit_is_refused_and_its_transaction_has_no_effect() {
     simulate(1, None, |cluster| async move {
         scale_limits(DIVISOR);
         let root = cluster.enable_auth().await;
-        root.set(&"k".repeat(30_000), &"v".repeat(70_000))
+        root.set(&"k".repeat(49_700), &"v".repeat(116_000))
             .await
             .unwrap();
         let put = |key: &'static str| {
@@ -332,7 +336,7 @@ fn response_beyond_the_limit_is_refused_and_its_transaction_has_no_effect() {
         };
         let too_large = Some((
             8,
-            "etcdserver: the response would exceed the limit of 2 GiB; read fewer keys",
+            "etcdserver: the response would exceed 2 GiB or the memory for responses (--response-memory-bytes); read fewer keys",
         ));
         for (times, keys_only, first, expected) in [
             (21, false, None, None),
@@ -375,7 +379,7 @@ fn large_response_keeps_its_memory_until_its_client_has_read_it() {
     simulate(1, None, |cluster| async move {
         scale_limits(DIVISOR);
         let root = cluster.enable_auth().await;
-        root.set("k", &"v".repeat(100_000)).await.unwrap();
+        root.set("k", &"v".repeat(166_000)).await.unwrap();
         // This client takes only the headers of its response.
         let range = pb::RequestOp {
             request: Some(TxnOp::RequestRange(pb::RangeRequest {
@@ -401,7 +405,7 @@ fn large_response_keeps_its_memory_until_its_client_has_read_it() {
         let token = cluster.client(0).login("root", "rootpw").await.unwrap();
         let other = cluster.client(0).with("token", &token);
         let refused = other.read_all(10, false, None).await;
-        assert_eq!(error_code_and_text(&refused), TOO_MANY);
+        assert_eq!(error_code_and_text(&refused), NO_MEMORY);
         assert_eq!(
             unread
                 .get_mut()
@@ -431,7 +435,7 @@ fn transaction_that_reads_its_own_put_needs_memory_for_its_response() {
                 })),
             };
             root.build_request(txn_of(
-                [vec![put_op(key, Some(53_000))], vec![range; 40]].concat(),
+                [vec![put_op(key, Some(88_000))], vec![range; 40]].concat(),
             ))
         };
         let mut grpc = tonic::client::Grpc::new(root.channel.clone());
@@ -448,9 +452,10 @@ fn transaction_that_reads_its_own_put_needs_memory_for_its_response() {
 #[test]
 fn json_responses_and_lists_share_the_memory_for_responses() {
     simulate(1, None, |cluster| async move {
-        scale_limits(DIVISOR);
+        // JSON counts four times.
+        scale_limits(DIVISOR / 3);
         let root = cluster.enable_auth().await;
-        root.set("k", &"v".repeat(100_000)).await.unwrap();
+        root.set("k", &"v".repeat(135_000)).await.unwrap();
         for letter in 'a'..='g' {
             let name = letter.to_string().repeat(100_000);
             let add = root.build_request(pb::AuthRoleAddRequest { name });
@@ -472,7 +477,7 @@ fn json_responses_and_lists_share_the_memory_for_responses() {
         let unread = root.channel.clone().oneshot(request.unwrap()).await;
         assert_eq!(unread.as_ref().unwrap().status(), 200);
         sleep(Duration::from_secs(1)).await;
-        assert_eq!(error_code_and_text(&list().await), TOO_MANY);
+        assert_eq!(error_code_and_text(&list().await), NO_MEMORY);
         drop(unread);
         sleep(Duration::from_secs(1)).await;
         list().await.unwrap();

@@ -9,7 +9,7 @@ use crate::node::{NodeError, ProposalRejection};
 use crate::state::v2::{AuthError, KeyError, KeyErrorKind, V2Rejection};
 use axum::response::Response;
 use http::{HeaderValue, StatusCode};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Error of a `/v2/keys` request, in etcd's format.
 #[derive(Debug)]
@@ -39,15 +39,27 @@ impl V2KeysError {
         }
     }
 
-    pub(super) fn to_response(&self) -> Response {
-        let (message, status) = message_and_status(self.code);
-        let body = json!({
+    /// Returns the error for a watch whose event at `index` can never be sent. Its client then reads the keys again.
+    pub(super) fn event_too_large(index: u64, cause: &ApiError) -> V2KeysError {
+        let cause = cause.to_string();
+        V2KeysError {
+            code: 401,
+            cause,
+            index,
+        }
+    }
+
+    pub(super) fn body(&self) -> Value {
+        json!({
             "errorCode": self.code,
-            "message": message,
+            "message": message_and_status(self.code).0,
             "cause": self.cause,
             "index": self.index,
-        });
-        let mut response = json_line_response(status, &body);
+        })
+    }
+
+    pub(super) fn to_response(&self) -> Response {
+        let mut response = json_line_response(message_and_status(self.code).1, &self.body());
         let index = HeaderValue::from(self.index);
         response.headers_mut().insert("x-etcd-index", index);
         response

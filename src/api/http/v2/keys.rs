@@ -218,15 +218,21 @@ impl V2HandlerState {
             let change = watch.next().await?;
             let nodes = change.previous.iter().chain([&change.node]);
             let bytes = nodes.map(|node| node_bytes(&change.path, node)).sum();
-            while let Err(error) = memory.grow_to(bytes) {
-                if error != ApiError::NoResponseMemory {
-                    return None;
+            let (body, continues) = loop {
+                match memory.grow_to(bytes) {
+                    Ok(()) => break (event(&api, &change, Visible::Everything), is_streaming),
+                    Err(ApiError::NoResponseMemory) => tokio::time::sleep(RETRY_DELAY).await,
+                    Err(error) => {
+                        break (
+                            V2KeysError::event_too_large(change.node.modified, &error).body(),
+                            false,
+                        );
+                    }
                 }
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
+            };
             let mut line = ByteChain::default();
-            line.put_slice(format!("{}\n", event(&api, &change, Visible::Everything)).as_bytes());
-            Some((line, (is_streaming.then_some(watch), api, memory)))
+            line.put_slice(format!("{body}\n").as_bytes());
+            Some((line, (continues.then_some(watch), api, memory)))
         });
         let mut response = json_line_response(StatusCode::OK, &json!(null));
         *response.body_mut() = TextSender::of(head).lines(changes);

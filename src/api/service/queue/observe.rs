@@ -3,7 +3,8 @@
 use super::super::Api;
 use super::super::call::{CallContext, CallFailure};
 use super::super::error::ApiError;
-use super::super::response_budget::ResponseMemory;
+use super::super::limits::acquire;
+use super::super::owner::Owner;
 use super::super::watch::{WatchCancelReason, WatchStreamHandler};
 use super::candidates::ElectionServiceCandidates;
 use super::entry::queue_range;
@@ -12,6 +13,7 @@ use crate::pb::etcdserverpb::{
 };
 use crate::pb::mvccpb::KeyValue;
 use crate::pb::v3electionpb as pb;
+use crate::platform::{Share, SharedLimit};
 use crate::state::{ApplyError, KeyAndRangeEnd};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use std::collections::VecDeque;
@@ -27,8 +29,9 @@ type CallFactory = Box<dyn Fn(&Api) -> CallContext + Send>;
 pub(in crate::api) struct ElectionServiceObserveStream {
     watch: WatchStreamHandler<WatchRequestStream, CallFactory>,
     candidates: ElectionServiceCandidates,
-    /// The reservation for `candidates`.
-    memory: Arc<ResponseMemory>,
+    /// The share of `candidates` in the limit on open watches. They are no response, and stay while the stream is idle.
+    memory: Share<Owner>,
+    limit: Arc<SharedLimit<Owner>>,
     /// Header of the most recent watch response.
     header: ResponseHeader,
     ready: VecDeque<KeyValue>,
@@ -64,15 +67,18 @@ impl Api {
         };
         let messages: WatchRequestStream =
             Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
-        let memory = Arc::clone(self.response_memory(call));
+        let mut candidates = ElectionServiceCandidates::new(found.kvs);
+        let limit = Arc::clone(&self.limits.watch_bytes);
+        let memory = acquire(&limit, call.owner(), candidates.bytes())?;
+        self.response_memory(call).release();
         let call = call.clone();
         let begin: CallFactory = Box::new(move |_| call.clone());
-        let mut candidates = ElectionServiceCandidates::new(found.kvs);
         Ok(ElectionServiceObserveStream {
             watch: WatchStreamHandler::new(Arc::clone(self), messages, begin),
             ready: candidates.take_leader_update().into_iter().collect(),
             candidates,
             memory,
+            limit,
             header,
         })
     }
@@ -114,8 +120,13 @@ impl ElectionServiceObserveStream {
             }
             self.header = header.unwrap_or(self.header);
             self.ready.extend(self.candidates.apply_events(events));
-            let reserved = self.memory.grow_to(self.candidates.bytes());
-            reserved.map_err(without_request_id)?;
+            let bytes = self.candidates.bytes();
+            self.memory.shrink_to(bytes);
+            if let growth @ 1.. = bytes - self.memory.amount() {
+                let share = acquire(&self.limit, self.memory.owner().clone(), growth);
+                self.memory
+                    .merge(share.map_err(|error| without_request_id(error.into()))?);
+            }
         }
     }
 }

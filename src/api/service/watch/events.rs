@@ -87,6 +87,7 @@ where
                 from,
                 scans_rows: false,
                 unmet_need: None,
+                too_large_before: 0,
             });
         } else if !is_lagging {
             self.cancel_if_pending(id, &view);

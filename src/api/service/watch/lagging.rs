@@ -107,7 +107,7 @@ where
         lagging: &mut LaggingWatch,
         id: i64,
         view: &ReadView,
-        last: i64,
+        mut last: i64,
     ) -> Result<(), ApiError> {
         let (Some(watch), Some(reservation)) = (self.watches.get_mut(&id), &self.memory) else {
             return Ok(());
@@ -119,13 +119,18 @@ where
         let (from, header) = (lagging.from, self.api.view_header(view));
         if let Some((bytes, next)) = lagging.unmet_need {
             match reservation.grow_to(bytes) {
-                Ok(()) => lagging.unmet_need = None,
+                Ok(()) => {}
                 Err(ApiError::NoResponseMemory) => return Ok(()),
+                Err(_) if next > from + 1 => lagging.too_large_before = next,
                 Err(error) => {
                     self.end_before(id, next, error, header);
                     return Ok(());
                 }
             }
+            lagging.unmet_need = None;
+        }
+        if from < lagging.too_large_before {
+            last = last.min(from.midpoint(lagging.too_large_before - 1));
         }
         let indexed = match lagging.scans_rows {
             true => None,

@@ -98,6 +98,8 @@ struct LaggingWatch {
     scans_rows: bool,
     /// If there was no memory for the next batch, how much it needs at least, and the revision that follows it.
     unmet_need: Option<(usize, i64)>,
+    /// The revision that follows a batch which can never fit. The watch reads up to it in halves.
+    too_large_before: i64,
 }
 
 impl<M, B> WatchStreamHandler<M, B>

@@ -122,9 +122,15 @@ fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
+/// Unsent bytes that the kernel may hold for a connection. Its default of megabytes would hide a slow reader's progress.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
+
 fn set_tcp_options(stream: &TcpStream) -> io::Result<()> {
     // Send small frames immediately, because waiting for the next TCP acknowledgement costs a request 40 ms.
     stream.set_nodelay(true)?;
+    #[cfg(target_os = "linux")]
+    SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
     let keepalive = TcpKeepalive::new()
         .with_time(TCP_KEEPALIVE)
         .with_interval(TCP_KEEPALIVE);
