@@ -1,7 +1,7 @@
 //! Hooks through which a member reports events. The simulator records the events in its history; a real server ignores
 //! them. An observer must not affect the member, so it never blocks and never fails.
 
-use crate::state::{AppliedEntry, Command, Op, StateMeta};
+use crate::state::{AppliedEntry, Command, Op, StateMeta, StoreWrite};
 
 /// An event that a member reports to its [`Observer`].
 #[derive(Clone, Copy, Debug)]
@@ -153,8 +153,8 @@ pub trait Observer: Send + Sync + 'static {
     fn audited_call_received(&self, _call: &str) {}
 
     /// Called at startup when the member makes itself the only member of a new cluster (`--force-new-cluster`). `meta`
-    /// describes the first state of that cluster, which is not durable yet.
-    fn forced_new_cluster(&self, _meta: StateMeta) {}
+    /// describes the first state of that cluster, and `writes` lead to it. They are not durable yet.
+    fn forced_new_cluster(&self, _meta: StateMeta, _writes: &[StoreWrite]) {}
 }
 
 /// An [`Observer`] that ignores all events.

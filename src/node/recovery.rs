@@ -116,7 +116,7 @@ async fn force_new_cluster(
     let removed_members = state.members().filter(|(other, _)| *other != id).count();
     drop(state);
     storage.buffer_writes(&writes);
-    observer.forced_new_cluster(meta);
+    observer.forced_new_cluster(meta, &writes);
     audit.forced_new_cluster(&meta);
     audit.sync_changes().await;
     // The cluster gets a new random id. Members of the former cluster therefore cannot connect, not even those that

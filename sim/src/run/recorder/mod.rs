@@ -513,8 +513,9 @@ impl Observer for MemberEventRecorder {
         }
     }
 
-    fn forced_new_cluster(&self, meta: StateMeta) {
-        self.recorder.record().record_new_cluster(self.member, meta);
+    fn forced_new_cluster(&self, meta: StateMeta, writes: &[state::StoreWrite]) {
+        let mut record = self.recorder.record();
+        record.record_new_cluster(self.member, meta, writes);
     }
 
     fn observe(&self, event: ObservedEvent<'_>) {

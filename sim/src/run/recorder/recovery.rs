@@ -2,7 +2,7 @@
 //! new one.
 
 use super::{HistoryRecorder, RecordedRun, applied_entry};
-use gatehouse::state::{AppliedEntry, ApplyResponse, StateMeta};
+use gatehouse::state::{AppliedEntry, ApplyResponse, StateMeta, StoreWrite};
 use gatehouse_judge::record::{FORCE_NEW_CLUSTER_KIND, FaultEvent, HistoryEventKind};
 
 impl HistoryRecorder {
@@ -31,16 +31,22 @@ impl HistoryRecorder {
 impl RecordedRun {
     /// Records the state with which `member` starts after `--force-new-cluster`. In the history, this state appears as
     /// a special log entry that the member has applied.
-    pub(super) fn record_new_cluster(&mut self, member: u64, meta: StateMeta) {
+    pub(super) fn record_new_cluster(
+        &mut self,
+        member: u64,
+        meta: StateMeta,
+        writes: &[StoreWrite],
+    ) {
         // The member has just applied its whole log, which may have held membership changes.
         self.members.keep_only(member);
         let entry = AppliedEntry {
             index: meta.applied_index,
             revision: meta.kv_revision,
             result: Ok(ApplyResponse::Done),
-            writes: Vec::new(),
+            writes: writes.to_vec(),
             events: Vec::new(),
         };
+        self.states.apply(&entry);
         let mut what = applied_entry(member, meta.applied_term, None, &entry, &meta);
         if let HistoryEventKind::Applied(applied) = &mut what {
             applied.kind = FORCE_NEW_CLUSTER_KIND.into();
