@@ -8,6 +8,7 @@ mod pending_growth;
 mod preconditions;
 mod propose;
 mod quota;
+mod read_index;
 mod self_check;
 mod snapshots;
 mod status;
@@ -292,37 +293,27 @@ impl EventLoop {
         Ok(())
     }
 
-    fn step(&mut self, mut message: Message) -> Result<(), MemberError> {
+    fn step(&mut self, message: Message) -> Result<(), MemberError> {
         self.peers.record_received(&message);
         if let Some(duration) = follower_busy_time(&message) {
             self.lease_keeper.member_was_busy(duration);
         }
         if guard::admit(&self.raft, &message)? {
-            let is_leader = self.raft.raft.state == StateRole::Leader;
-            if is_leader && message.get_msg_type() == MessageType::MsgReadIndex {
-                for request in message.mut_entries().iter_mut() {
-                    request.data = self
-                        .barriers
-                        .context_for_follower_request(&request.data)
-                        .into();
-                }
-            }
             if message.get_msg_type() == MessageType::MsgAppend {
                 self.lease_keeper.append_received(&message, &self.raft);
                 if message.commit > self.raft.raft.raft_log.last_index() {
                     self.proposals.lags_behind();
                 }
             }
-            let pending = &self.raft.raft.read_only.pending_read_index;
-            assert!(
-                !cfg!(simulated)
-                    || message.get_msg_type() != MessageType::MsgReadIndex
-                    || !pending.contains_key(&message.entries[0].data[..]),
-                "every ReadIndex request must have a context of its own"
-            );
             let (sender, term) = (message.from, message.term);
+            let is_leader = self.raft.raft.state == StateRole::Leader;
+            let stepped = if is_leader && message.get_msg_type() == MessageType::MsgReadIndex {
+                self.serve_read_index(message)
+            } else {
+                self.raft.step(message)
+            };
             // Raft rejects stale or unexpected messages, which are normal on a network.
-            if let Err(reason) = self.raft.step(message) {
+            if let Err(reason) = stepped {
                 tracing::debug!(%reason, "raft rejected a message");
             }
             if (sender, term) == (self.raft.raft.leader_id, self.raft.raft.term) {
@@ -330,13 +321,6 @@ impl EventLoop {
             }
         }
         self.check_log()
-    }
-
-    /// Sends a ReadIndex request if reads are waiting and no request is outstanding.
-    fn begin_read_index(&mut self) {
-        if let Some(context) = self.barriers.begin() {
-            self.raft.read_index(context);
-        }
     }
 
     /// Processes one `Ready`. The order of the steps matters; see `ARCHITECTURE.md`.
