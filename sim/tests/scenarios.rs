@@ -10,7 +10,6 @@ mod size;
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::{load_history, save_history};
-use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Effort, judge};
 use gatehouse_sim::description::RunDescription;
@@ -18,9 +17,7 @@ use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::plan::{BUG_ENTRIES, BugEntry, ExpectedBug, Plan, check_bug_name};
-use gatehouse_sim::run::{
-    Evidence, FinishedRun, PASSWORD_MARKER, RunOptions, RunSpec, log_lines, run,
-};
+use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, RunSpec, log_lines, run, test};
 use gatehouse_sim::run_name;
 use libtest_mimic::{Arguments, Failed, Trial};
 use size::thorough;
@@ -112,7 +109,7 @@ fn failure_text_test() -> Trial {
         || {
             let cell = "put--role-revoked--leader--after--jwt--grpc--unbounded";
             assert_eq!(load(&format!("{cell}:2")).unwrap().plan.name, cell);
-            let name = "race-revoked-write:1+11";
+            let name = "race-revoked-write:1+3";
             let mut scenario = load(name).map_err(|error| error.to_string())?;
             let bug = "check-at-api-layer/a";
             Arc::make_mut(&mut scenario.plan).bug = Some(bug.to_owned());
@@ -214,15 +211,12 @@ impl CleanRuns {
     fn get(&self, seed: u64) -> CleanRun {
         let slot = Arc::clone(self.by_seed.lock().unwrap().entry(seed).or_default());
         let simulate = || {
-            let (plan, options) = (Arc::clone(&self.scenario.plan), RunOptions::default());
-            let (mut run, mut evidence) = (run(&plan, seed, &options), Evidence::default());
             let spec = RunSpec {
-                plan,
+                plan: Arc::clone(&self.scenario.plan),
                 seed,
-                options,
+                options: RunOptions::default(),
             };
-            evidence.check_run(&spec, &mut run);
-            evidence.conclude(&spec, &mut run, || pinned_seeds(&self.scenario).to_vec());
+            let run = test(&spec, pinned_seeds(&self.scenario));
             CleanRun {
                 trace_hash: run.trace_hash,
                 result: match run.verdict.kind {
@@ -294,12 +288,7 @@ fn expect_detection(
     bug: Bug,
     by: &[String],
 ) -> Result<(), Failed> {
-    let property = run.verdict.property.as_deref().unwrap_or_default();
-    let first_call = run.verdict.calls.first();
-    let client = first_call.and_then(|call| caller(run, *call));
-    let is_expected_client =
-        by.is_empty() || client.is_some_and(|name| by.iter().any(|by| by == name));
-    if run.found_bug() && bug.properties().contains(&property) && is_expected_client {
+    if run.shows(bug, by) {
         return Ok(());
     }
     let (expected, got) = (bug.properties().join(" or "), describe(scenario, run));
@@ -307,17 +296,6 @@ fn expect_detection(
         format!("expected a violation of {expected} by one of the clients {by:?}, got\n{got}")
             .into(),
     )
-}
-
-/// Returns the name of the client that made the call with this number.
-fn caller(run: &FinishedRun, number: u64) -> Option<&str> {
-    run.history
-        .events
-        .iter()
-        .find_map(|event| match &event.what {
-            HistoryEventKind::Invoke { call, client, .. } if *call == number => Some(&**client),
-            _ => None,
-        })
 }
 
 /// Builds a test which runs the scenario's first seed without a log, then another seed, and then the first seed with a

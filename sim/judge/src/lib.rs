@@ -84,6 +84,10 @@ mod rules;
 #[doc(hidden)]
 pub mod search;
 
+// What a run has tested.
+#[doc(hidden)]
+pub mod counterfactual;
+
 // Coverage points.
 #[doc(hidden)]
 pub mod marks;

@@ -135,7 +135,7 @@ pub(crate) enum SimulatorCommand {
     ///
     /// For a single history, the exit code is 0 even if the run failed. For a directory, it ignores runs with a planted
     /// bug. A failure counts until that plan passes with that seed, or until you delete its history. An edited plan
-    /// counts as the same if it keeps its `name` and the absolute path of its file.
+    /// counts as the same if it keeps its `name` and the path of its file in the checkout.
     Report {
         /// History file, or directory of results
         run: PathBuf,

@@ -54,7 +54,7 @@ pub(crate) struct ValidatedArgs {
     /// Whether a failure is printed with its proof.
     pub(crate) verbose: bool,
     /// The reason why the selected plan may not be the one that the user means, so that its passing proves nothing.
-    pub(crate) doubt: Option<String>,
+    pub(crate) plan_mismatch: Option<String>,
 }
 
 impl ValidatedArgs {
@@ -103,7 +103,7 @@ impl ValidatedArgs {
             backwards: compared.backwards,
             details: false,
             verbose: false,
-            doubt: None,
+            plan_mismatch: None,
         })
     }
 

@@ -2,11 +2,11 @@
 
 mod args;
 mod checked_args;
+mod checkout_path;
 mod commands;
 mod error;
 mod etcd;
 mod expected_coverage;
-mod explore_log;
 mod found_plans;
 mod interrupt;
 mod member_states;
@@ -17,6 +17,7 @@ mod report_directory;
 mod results_file;
 mod run_log;
 mod seed_args;
+mod stored_result;
 
 use args::{ExploreArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;

@@ -1,5 +1,6 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
+use super::checkout_path::path_in_checkout;
 use crate::cli::expected_coverage::is_expected;
 use crate::cli::member_states::{self, MemberSummary};
 pub(crate) use gatehouse_check::output::{json_line, print_wrapped};
@@ -11,7 +12,6 @@ use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::findings::{Triage, triage_all};
 use gatehouse_sim::run::{COMMIT, FinishedRun};
-use gatehouse_sim::run_name::is_generated;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -55,8 +55,9 @@ struct RunJsonLine<'r> {
     /// The parts of the plan that the run lacks.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     omitted: &'r [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    untested: Option<&'r BTreeMap<String, String>>,
+    /// The goals of the plan that this run has missed. Another run may test them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    untested: Vec<&'r String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     tolerated: &'r BTreeMap<ToleratedServerBehaviour, u64>,
     /// The caller's answer in a cell of the matrix.
@@ -68,6 +69,8 @@ struct RunJsonLine<'r> {
     plan_hash: Option<&'r str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     plan_file: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan_path: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     missed_bug: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -102,6 +105,8 @@ pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Resu
     line.cpu_ms = Some(run.notes.cpu_time.as_millis());
     line.plan_hash = run.history.header.plan_hash.as_deref();
     line.plan_file = (run.notes.plan_file.as_ref()).map(|it| it.display().to_string());
+    line.plan_path =
+        (run.notes.plan_file.as_ref()).map(|it| path_in_checkout(it).display().to_string());
     line.is_stored_copy = run.notes.is_stored_copy;
     line.missed_bug = run.bug.is_some() && !run.found_bug();
     json_line(&mut bytes, &line).map(|()| bytes)
@@ -139,13 +144,13 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
             .map(|failure| failure.signature.as_str())
             .collect(),
         triage: triage_of(run),
-        untested: Some(&run.notes.untested)
-            .filter(|it| !it.is_empty() && !is_generated(&run.scenario)),
+        untested: run.proof.untested.values().collect(),
         tolerated: &run.notes.tolerated,
-        answer: run.notes.cell_answer,
+        answer: run.proof.cell_answer(),
         cpu_ms: None,
         plan_hash: None,
         plan_file: None,
+        plan_path: None,
         missed_bug: false,
         is_stored_copy: false,
         general: run.history.header.general,

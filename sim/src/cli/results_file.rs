@@ -1,198 +1,211 @@
-//! The results file of a fuzz session (one invocation of `fuzz`), in the report directory. It has one JSON line per
-//! run, in seed order, so that an interrupted session can be resumed.
+//! The one format of the results in a report directory. Each line is a JSON value: what a command was asked for, a run, a
+//! schedule that has passed, or the command's end. So a file says what is missing from it, and a search can be resumed.
+//!
+//! Each search has a file of its own. The runs of plans that are not generated share the [run log](super::run_log).
 
-use super::output::{RunSummary, stored_line};
+use super::output::stored_line;
+use super::stored_result::StoredRunResult;
 use gatehouse_check::file_error::with_path;
-use gatehouse_judge::coverage::RuleCoverage;
-use gatehouse_judge::marks::{self, CoverageCounts};
-use gatehouse_judge::record::{Event, History, HistoryEventKind, SimulatedEtcd};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::FinishedRun;
-use serde::Deserialize;
-use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
+use gatehouse_sim::explore::Schedule;
+use gatehouse_sim::run::{COMMIT, FinishedRun};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{File, TryLockError};
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 pub(crate) use gatehouse_check::check::RESULTS_SUFFIX;
 
-/// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
-/// so that two commands cannot interleave their lines.
-pub(crate) struct FuzzResultsFile(File);
-
-/// Result of an earlier run, as read from a results file or rebuilt from its history.
-#[derive(Debug, Deserialize)]
-pub(crate) struct StoredRunResult {
-    pub(crate) scenario: String,
-    pub(crate) seed: u64,
-    #[serde(default)]
-    pub(crate) bug: Option<String>,
-    pub(crate) verdict: VerdictKind,
-    pub(crate) property: Option<String>,
-    pub(crate) sentence: String,
-    /// Path of the run's history, if it was stored.
-    pub(crate) history: Option<PathBuf>,
-    ops: u64,
-    virtual_ms: u64,
-    wall_ms: u64,
-    /// It is 0 in the results of earlier releases.
-    #[serde(default)]
-    pub(crate) cpu_ms: u64,
-    #[serde(default)]
-    pub(crate) plan_hash: Option<String>,
-    #[serde(default)]
-    pub(crate) plan_file: Option<String>,
-    #[serde(default)]
-    pub(crate) is_stored_copy: bool,
-    /// Whether the run had a planted bug and did not show it, even if it failed.
-    #[serde(default)]
-    pub(crate) missed_bug: bool,
-    /// Whether the expectations of its steps were not checked.
-    #[serde(default)]
-    pub(crate) general: bool,
-    pub(crate) marks: CoverageCounts,
-    #[serde(default)]
-    pub(crate) rules: RuleCoverage,
-    /// The suffix of the run's name.
-    #[serde(default)]
-    pub(crate) variation: String,
-    /// Commit of the build that executed the run.
-    #[serde(default)]
-    commit: Option<String>,
-    #[serde(default)]
-    pub(crate) etcd: Option<SimulatedEtcd>,
-    /// Signatures of all failures of a run on etcd.
-    #[serde(default)]
-    pub(crate) findings: Vec<String>,
+/// A results file that is open for appending.
+pub(crate) struct ResultsFile {
+    pub(crate) path: PathBuf,
+    file: File,
 }
 
-impl StoredRunResult {
-    /// Builds the result of a run from its history. `file` is the path of the history file, and `verdict` comes from
-    /// checking the history again.
-    pub(crate) fn from_history(
-        history: &History,
-        verdict: Verdict,
-        file: Option<PathBuf>,
-    ) -> StoredRunResult {
-        let header = &history.header;
-        let is_call = |event: &&Event| matches!(event.what, HistoryEventKind::Invoke { .. });
-        StoredRunResult {
-            scenario: header.scenario.clone(),
-            seed: header.seed,
-            bug: header.bug.clone(),
-            verdict: verdict.kind,
-            property: verdict.property,
-            sentence: verdict.sentence,
+/// A line that is not a run.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SearchEvent {
+    Asked(SearchRequest),
+    /// A schedule of `explore`, and the number of delay points in its run.
+    Passed(Schedule, u64),
+    Ended(SearchEnd),
+}
 
-            history: file,
-            ops: history.events.iter().filter(is_call).count() as u64,
-            virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
-            wall_ms: 0,
-            cpu_ms: 0,
-            plan_hash: header.plan_hash.clone(),
-            plan_file: None,
-            is_stored_copy: false,
-            missed_bug: false,
-            general: header.general,
-            marks: marks::count(history),
-            rules: RuleCoverage::default(),
-            variation: header.variation.clone(),
-            commit: header.commit.clone(),
-            etcd: header.etcd.clone(),
-            findings: Vec::new(),
-        }
-    }
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SearchRequest {
+    /// The seeds of all shards together.
+    pub(crate) seeds: RangeInclusive<u64>,
+    pub(crate) commit: Option<String>,
+    #[serde(default)]
+    pub(crate) has_planted_bug: bool,
+    /// Identifies the plan and the server, if the file records schedules.
+    #[serde(default)]
+    pub(crate) plan: Option<String>,
+}
 
-    /// Returns the file name of the history, which stays valid if the directory is moved.
-    pub(crate) fn history_name(&self) -> Option<&std::ffi::OsStr> {
-        self.history.as_deref()?.file_name()
-    }
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct SearchEnd {
+    /// Number of runs in the file, if the command has reached its last one or its time limit.
+    pub(crate) finished_runs: Option<usize>,
+    /// The reason, if the command has ended undecided.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) undecided: Option<String>,
+}
 
-    pub(crate) fn commit(&self) -> Option<&str> {
-        self.commit.as_deref()
-    }
+/// The contents of a results file.
+#[derive(Default)]
+pub(crate) struct Results {
+    /// The last request. The run log has none.
+    pub(crate) request: Option<SearchRequest>,
+    pub(crate) runs: Vec<StoredRunResult>,
+    pub(crate) passed: BTreeMap<Schedule, u64>,
+    end: SearchEnd,
+    /// Length of the file without an incomplete last line.
+    complete_len: u64,
+}
 
-    pub(crate) fn summary(&self) -> RunSummary<'_> {
-        RunSummary {
-            scenario: &self.scenario,
-            bug: self.bug.as_deref(),
-            verdict: self.verdict,
-            property: self.property.as_deref(),
-            ops: self.ops,
-            virtual_time: Duration::from_millis(self.virtual_ms),
-            wall_time: Duration::from_millis(self.wall_ms),
-            marks: &self.marks,
+impl SearchRequest {
+    pub(crate) fn new(seeds: RangeInclusive<u64>, has_planted_bug: bool) -> SearchRequest {
+        SearchRequest {
+            seeds,
+            commit: COMMIT.map(str::to_owned),
+            has_planted_bug,
+            plan: None,
         }
     }
 }
 
-impl FuzzResultsFile {
-    /// Starts an empty results file. Existing results may have taken hours to produce, so they are first copied to a
-    /// backup file. Returns the results file and the path of the backup, if one was made.
-    ///
-    /// # Errors
-    /// Returns an error on an I/O failure, or if another `fuzz` process has locked the file.
-    pub(crate) fn create(path: &Path) -> io::Result<(FuzzResultsFile, Option<PathBuf>)> {
-        let mut file = open_locked(path)?;
-        let backup = back_up(path, &mut file)?;
-        file.set_len(0).map_err(with_path(path))?;
-        file.rewind().map_err(with_path(path))?;
-        Ok((FuzzResultsFile(file), backup))
+impl Results {
+    /// Says why the file lacks something that was asked for.
+    pub(crate) fn why_incomplete(&self) -> Option<&str> {
+        self.request.as_ref()?;
+        let is_finished = self
+            .end
+            .finished_runs
+            .is_some_and(|it| it <= self.runs.len());
+        let reason = self.end.undecided.as_deref();
+        (!is_finished)
+            .then(|| reason.unwrap_or("it is still running, or was interrupted or killed"))
+    }
+}
+
+impl ResultsFile {
+    /// Opens the file, or creates it. Other commands may append to it too.
+    pub(crate) fn open(path: &Path) -> io::Result<ResultsFile> {
+        let file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(path);
+        Ok(ResultsFile {
+            path: path.to_owned(),
+            file: file.map_err(with_path(path))?,
+        })
     }
 
-    /// Opens the results file for appending, creating it if necessary, and returns the runs in it. An incomplete last
-    /// line is truncated.
+    /// Locks and empties the file. Existing results may have taken hours to produce, so they are first copied to a backup
+    /// file, whose path is returned.
     ///
     /// # Errors
-    /// Returns an error on an I/O failure, if another `fuzz` process has locked the file, or if a line is not a valid
-    /// run.
-    pub(crate) fn resume(path: &Path) -> io::Result<(FuzzResultsFile, Vec<StoredRunResult>)> {
-        let mut file = open_locked(path)?;
-        let (runs, complete_len) = read(path, &file)?;
-        file.set_len(complete_len)?;
-        file.seek(SeekFrom::Start(complete_len))?;
-        Ok((FuzzResultsFile(file), runs))
+    /// Returns an error on an I/O failure, or if another process has locked the file.
+    pub(crate) fn create(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
+        let mut results = ResultsFile::open(path)?;
+        results.lock()?;
+        let backup = back_up(path, &mut results.file)?;
+        results.truncate(0)?;
+        Ok((results, backup))
     }
 
-    /// Reads the runs in a results file without modifying it.
+    /// Locks the file, and returns its contents. An incomplete last line is removed.
     ///
     /// # Errors
-    /// Returns an error on an I/O failure, or if a line is not a valid run.
-    pub(crate) fn read(path: &Path) -> io::Result<Vec<StoredRunResult>> {
-        Ok(read(path, &File::open(path)?)?.0)
+    /// Returns an error on an I/O failure, if another process has locked the file, or if a line is invalid.
+    pub(crate) fn resume(path: &Path) -> io::Result<(ResultsFile, Results)> {
+        let file = ResultsFile::open(path)?;
+        file.lock()?;
+        let results = ResultsFile::read(path)?;
+        file.truncate(results.complete_len)?;
+        Ok((file, results))
     }
 
-    /// Appends the result of a run to the file, as one line. The line is written with a single write call, so that a
-    /// partly written line is unlikely.
+    /// Reads a results file without modifying it.
+    ///
+    /// # Errors
+    /// Returns an error on an I/O failure, or if a line is invalid.
+    pub(crate) fn read(path: &Path) -> io::Result<Results> {
+        let mut results = Results::default();
+        let mut lines = BufReader::new(File::open(path).map_err(with_path(path))?);
+        let (mut line, mut number) = (Vec::new(), 0);
+        while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
+            number += 1;
+            match serde_json::from_slice(&line) {
+                Ok(SearchEvent::Asked(request)) => {
+                    (results.request, results.end) = (Some(request), SearchEnd::default());
+                }
+                Ok(SearchEvent::Passed(schedule, points)) => {
+                    _ = results.passed.insert(schedule, points)
+                }
+                Ok(SearchEvent::Ended(end)) => results.end = end,
+                // Editing by hand can leave empty lines behind.
+                Err(_) if line.trim_ascii().is_empty() => {}
+                Err(_) => results.runs.push(parse_run(path, &line).map_err(|error| {
+                    let message = format!("{}:{number}: {error}", path.display());
+                    io::Error::new(io::ErrorKind::InvalidData, message)
+                })?),
+            }
+            results.complete_len += line.len() as u64;
+            line.clear();
+        }
+        // Up to release 0.9, the request and the end were one value in a file beside the results.
+        let session = path.with_extension("session");
+        if results.request.is_none() && session.is_file() {
+            let parse = |bytes: Vec<u8>| {
+                Ok((
+                    serde_json::from_slice(&bytes)?,
+                    serde_json::from_slice(&bytes)?,
+                ))
+            };
+            (results.request, results.end) = std::fs::read(&session)
+                .and_then(parse)
+                .map_err(with_path(&session))?;
+        }
+        Ok(results)
+    }
+
     pub(crate) fn add(&mut self, run: &FinishedRun, history: Option<&Path>) -> io::Result<()> {
-        self.0.write_all(&stored_line(run, history)?)
+        self.write(&stored_line(run, history)?)
+    }
+
+    pub(crate) fn add_event(&mut self, event: &SearchEvent) -> io::Result<()> {
+        self.write(format!("{}\n", serde_json::to_string(event)?).as_bytes())
+    }
+
+    pub(crate) fn truncate(&self, len: u64) -> io::Result<()> {
+        self.file.set_len(len).map_err(with_path(&self.path))
+    }
+
+    /// One write keeps the lines of parallel commands apart.
+    fn write(&mut self, line: &[u8]) -> io::Result<()> {
+        self.file.write_all(line).map_err(with_path(&self.path))
+    }
+
+    fn lock(&self) -> io::Result<()> {
+        let error = match self.file.try_lock() {
+            Ok(()) => return Ok(()),
+            Err(TryLockError::Error(error)) => error,
+            Err(TryLockError::WouldBlock) => io::Error::other("locked by another search"),
+        };
+        Err(with_path(&self.path)(error))
     }
 }
 
-/// Sorts `runs` and keeps one run for each combination of scenario, planted bug, seed, commit and etcd. If duplicates have
-/// different verdicts, a failing one is kept.
-pub(crate) fn deduplicate(runs: &mut Vec<StoredRunResult>) {
-    fn name(run: &StoredRunResult) -> impl Ord {
-        (&run.scenario, &run.bug, run.seed, &run.commit, &run.etcd)
-    }
-    let is_ok = |run: &StoredRunResult| run.verdict == VerdictKind::Ok;
-    runs.sort_by(|one, other| (name(one), is_ok(one)).cmp(&(name(other), is_ok(other))));
-    runs.dedup_by(|one, other| name(one) == name(other));
-}
-
-/// Opens or creates the file and takes an exclusive lock on it.
-fn open_locked(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    let options = options.read(true).write(true).create(true).truncate(false);
-    let file = options.open(path).map_err(with_path(path))?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::Error(error)) => Err(with_path(path)(error)),
-        Err(TryLockError::WouldBlock) => {
-            let problem = io::Error::other("locked by another fuzz process");
-            Err(with_path(path)(problem))
-        }
-    }
+/// Parses a run from a line of the results file at `path`.
+pub(crate) fn parse_run(path: &Path, line: &[u8]) -> serde_json::Result<StoredRunResult> {
+    let mut run: StoredRunResult = serde_json::from_slice(line)?;
+    run.found_in(path.parent().unwrap_or(path));
+    Ok(run)
 }
 
 /// Copies the contents of `file` to a new, numbered backup file, and returns the path of the backup. Returns `None` if
@@ -218,30 +231,11 @@ fn back_up(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
     }
 }
 
-/// Reads a results file. Returns the runs in it, and the file's length in bytes without any incomplete last line.
-fn read(path: &Path, file: &File) -> io::Result<(Vec<StoredRunResult>, u64)> {
-    let (mut runs, mut complete_len, mut number) = (Vec::new(), 0, 0);
-    let mut lines = BufReader::new(file);
-    let mut line = Vec::new();
-    while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
-        number += 1;
-        // Skip empty lines, which editing by hand can leave behind.
-        if !line.trim_ascii().is_empty() {
-            let run = serde_json::from_slice(&line).map_err(|error| {
-                let message = format!("{}:{number}: {error}", path.display());
-                io::Error::new(io::ErrorKind::InvalidData, message)
-            })?;
-            runs.push(run);
-        }
-        complete_len += line.len() as u64;
-        line.clear();
-    }
-    Ok((runs, complete_len))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::stored_result::deduplicate;
+    use gatehouse_judge::verdict::VerdictKind;
 
     fn line(seed: u64, verdict: &str, more: &str) -> String {
         format!(
@@ -257,14 +251,17 @@ mod tests {
         let path = directory.path().join("runs.jsonl");
         let line = |seed| line(seed, "ok", "");
         std::fs::write(&path, format!("{}\n{}{}", line(1), line(2), &line(3)[..20])).unwrap();
-        let (mut file, runs) = FuzzResultsFile::resume(&path).unwrap();
-        assert_eq!(runs.iter().map(|run| run.seed).collect::<Vec<_>>(), [1, 2]);
-        file.0.write_all(line(3).as_bytes()).unwrap();
+        let (mut file, runs) = ResultsFile::resume(&path).unwrap();
+        assert_eq!(
+            runs.runs.iter().map(|run| run.seed).collect::<Vec<_>>(),
+            [1, 2]
+        );
+        file.file.write_all(line(3).as_bytes()).unwrap();
         drop(file);
-        let (_, runs) = FuzzResultsFile::resume(&path).unwrap();
-        assert_eq!(runs.len(), 3);
+        let (_, runs) = ResultsFile::resume(&path).unwrap();
+        assert_eq!(runs.runs.len(), 3);
         std::fs::write(&path, "no run\n").unwrap();
-        let error = FuzzResultsFile::resume(&path).err().unwrap();
+        let error = ResultsFile::resume(&path).err().unwrap();
         assert!(error.to_string().contains("runs.jsonl:1: "), "{error}");
     }
 
@@ -272,20 +269,20 @@ mod tests {
     fn results_file_cannot_be_opened_by_two_fuzz_commands_at_once() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
-        let first = FuzzResultsFile::create(&path).unwrap();
+        let first = ResultsFile::create(&path).unwrap();
         let errors = [
-            FuzzResultsFile::create(&path).err().unwrap(),
-            FuzzResultsFile::resume(&path).err().unwrap(),
+            ResultsFile::create(&path).err().unwrap(),
+            ResultsFile::resume(&path).err().unwrap(),
         ];
         for error in errors {
             let message = error.to_string();
             assert!(
-                message.ends_with("runs.jsonl: locked by another fuzz process"),
+                message.ends_with("runs.jsonl: locked by another search"),
                 "{message}"
             );
         }
         drop(first);
-        FuzzResultsFile::create(&path).unwrap();
+        ResultsFile::create(&path).unwrap();
     }
 
     #[test]
@@ -294,16 +291,32 @@ mod tests {
         let path = directory.path().join("fuzz.runs.jsonl");
         for seed in 1..=2 {
             std::fs::write(&path, line(seed, "ok", "")).unwrap();
-            let (_, backup) = FuzzResultsFile::create(&path).unwrap();
+            let (_, backup) = ResultsFile::create(&path).unwrap();
             let backup = backup.unwrap();
             assert_eq!(
                 backup,
                 directory.path().join(format!("fuzz.runs.jsonl.{seed}"))
             );
-            assert_eq!(FuzzResultsFile::read(&backup).unwrap()[0].seed, seed);
-            assert!(FuzzResultsFile::read(&path).unwrap().is_empty());
+            assert_eq!(ResultsFile::read(&backup).unwrap().runs[0].seed, seed);
+            assert!(ResultsFile::read(&path).unwrap().runs.is_empty());
         }
-        assert_eq!(FuzzResultsFile::create(&path).unwrap().1, None);
+        assert_eq!(ResultsFile::create(&path).unwrap().1, None);
+    }
+
+    #[test]
+    fn results_of_release_0_9_have_their_request_in_a_session_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("fuzz-auth.runs.jsonl");
+        std::fs::write(&path, line(1, "ok", "")).unwrap();
+        for (finished_runs, is_complete) in [("1", true), ("2", false), ("null", false)] {
+            let session = format!(
+                r#"{{"seeds":{{"start":1,"end":9}},"commit":"a54fc202","finished_runs":{finished_runs}}}"#
+            );
+            std::fs::write(directory.path().join("fuzz-auth.runs.session"), session).unwrap();
+            let results = ResultsFile::read(&path).unwrap();
+            assert_eq!(results.why_incomplete().is_none(), is_complete);
+            assert_eq!(results.request.unwrap().seeds, 1..=9);
+        }
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! The log of the runs in a report directory. Histories are kept for few passing runs, and outlive a fix, so only the log
-//! tells how many runs there were, and which result of each is the latest.
+//! The results file that all commands in a report directory share. Histories are kept for few passing runs, and outlive a
+//! fix, so only this log tells how many runs there were, and which result of each is the latest.
 
-use super::output::stored_line;
-use super::results_file::StoredRunResult;
+use super::results_file::{ResultsFile, parse_run};
+use super::stored_result::StoredRunResult;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::verdict::VerdictKind;
@@ -12,17 +12,19 @@ use gatehouse_sim::run_name::{is_generated, original_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
 /// The extension keeps the file out of `*.jsonl`, by which scripts select histories.
-const FILE: &str = "runs.ndjson";
+pub(crate) const FILE: &str = "runs.ndjson";
 
 #[derive(Default)]
 pub(crate) struct LatestRuns {
     pub(crate) runs: Vec<StoredRunResult>,
     /// File name of each history whose run has a later result.
     pub(crate) outdated: BTreeSet<OsString>,
+    /// The file of each failure that a run in another checkout has replaced, with the file of that run.
+    pub(crate) replaced_elsewhere: BTreeSet<(String, String)>,
 }
 
 impl LatestRuns {
@@ -47,10 +49,8 @@ pub(crate) fn append(
         return Ok(());
     }
     let file = directory.join(FILE);
-    let log = File::options().create(true).append(true).open(&file);
-    // One write keeps the lines of parallel commands apart.
-    log.and_then(|mut log| log.write_all(&stored_line(run, history)?))
-        .map_err(|cause| HistoryError::Io { file, cause })
+    let added = ResultsFile::open(&file).and_then(|mut log| log.add(run, history));
+    added.map_err(|cause| HistoryError::Io { file, cause })
 }
 
 /// Returns all results in the log, from the oldest to the latest.
@@ -58,15 +58,15 @@ fn results(directory: &Path) -> io::Result<impl Iterator<Item = io::Result<Store
     let file = directory.join(FILE);
     let log = file.is_file().then(|| File::open(&file)).transpose();
     let log = log.map_err(with_path(&file))?.map(BufReader::new);
-    let parse = |line: Vec<u8>| {
+    let parse = move |line: Vec<u8>| {
         // A killed command can leave half a line. If that run failed, its history still counts.
-        let mut run: StoredRunResult = serde_json::from_slice(&line).ok()?;
+        let mut run = parse_run(&file, &line).ok()?;
         // Coverage is required only of generated plans.
         run.marks.clear();
         Some(run)
     };
     let lines = log.into_iter().flat_map(|log| log.split(b'\n'));
-    Ok(lines.filter_map(move |line| line.map(parse).transpose()))
+    Ok(lines.filter_map(move |line| line.map(&parse).transpose()))
 }
 
 /// If `file` is the unedited copy of a plan beside a history, returns the run that stored it.
@@ -92,7 +92,7 @@ pub(crate) fn has_edited_source(run: &StoredRunResult) -> bool {
 pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
     // The plan hash of the latest run of each plan file, and of each history.
     let (mut current_plans, mut stored_plans) = (BTreeMap::new(), BTreeMap::new());
-    let mut latest = BTreeMap::new();
+    let (mut latest, mut replaced_elsewhere) = (BTreeMap::new(), BTreeSet::new());
     for run in results(directory)? {
         let run = run?;
         let history = run.history_name().map(ToOwned::to_owned);
@@ -115,7 +115,11 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
         let is_other_version =
             |it: &StoredRunResult| it.plan_file == run.plan_file && it.plan_hash != run.plan_hash;
         if !(run.is_stored_copy && same_name.iter().any(is_other_version)) {
-            same_name.retain(|earlier| !replaces(&run, earlier));
+            let replaced = same_name.extract_if(.., |earlier| replaces(&run, earlier));
+            let failures = replaced
+                .filter(|it| it.verdict != VerdictKind::Ok && it.plan_file != run.plan_file);
+            replaced_elsewhere
+                .extend(failures.filter_map(|it| it.plan_file.zip(run.plan_file.clone())));
             same_name.push(run);
         }
     }
@@ -137,11 +141,19 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             _ => run.history = None,
         }
     }
-    Ok(LatestRuns { runs, outdated })
+    Ok(LatestRuns {
+        runs,
+        outdated,
+        replaced_elsewhere,
+    })
 }
 
-/// Whether the result `later` replaces `earlier`, which has the same name. Plans in other files may have that name too.
+/// Whether the result `later` replaces `earlier`, which has the same name. Plans in other files may have that name too,
+/// but the same path in another checkout is the same file.
 fn replaces(later: &StoredRunResult, earlier: &StoredRunResult) -> bool {
     let has_passed = later.verdict == VerdictKind::Ok || earlier.verdict == VerdictKind::Ok;
-    later.plan_file == earlier.plan_file || has_passed && later.plan_hash == earlier.plan_hash
+    let is_same_path = later.plan_path.is_some() && later.plan_path == earlier.plan_path;
+    is_same_path
+        || later.plan_file == earlier.plan_file
+        || has_passed && later.plan_hash == earlier.plan_hash
 }

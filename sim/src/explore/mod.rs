@@ -17,7 +17,7 @@ mod separation;
 pub use orders::{OrderSearchResult, OrderSummary, explore_orders};
 pub use separation::Precedence;
 
-use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
+use crate::run::{FinishedRun, ObservedOrder, PlanProof, RunOptions, RunSpec, run, run_each};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::plan::{Plan, RandomRange, ScheduledCrash, Stall};
 use std::ops::ControlFlow;
@@ -98,8 +98,8 @@ pub struct DelaySearchResult {
     /// Plan that reproduces the first run that failed, or else the first that was `undecided`. It is the original plan plus the delays of that
     /// run. `None` if there was no such run.
     pub failing: Option<Plan>,
-    /// The limits of what the executed runs have shown.
-    pub caveats: Caveats,
+    /// What the executed runs have tested.
+    pub proof: PlanProof,
 }
 
 /// Searches for delays that make the run `base` fail. Repeats the run with every combination of up to `delays_max`
@@ -122,7 +122,7 @@ pub fn explore_with_crash(
     monitor: &mut impl DelaySearchCallbacks,
 ) -> DelaySearchResult {
     explore_after(
-        Caveats::default(),
+        PlanProof::default(),
         base,
         (delays_max, may_crash),
         jobs,
@@ -130,9 +130,9 @@ pub fn explore_with_crash(
     )
 }
 
-/// Like [`explore_with_crash`], after other runs of the plan that have left `caveats`.
+/// Like [`explore_with_crash`], after other runs of the plan that have left `proof`.
 pub fn explore_after(
-    caveats: Caveats,
+    proof: PlanProof,
     base: &RunSpec,
     (delays_max, may_crash): (usize, bool),
     jobs: usize,
@@ -147,7 +147,7 @@ pub fn explore_after(
         },
     };
     let mut result = DelaySearchResult {
-        caveats,
+        proof,
         ..DelaySearchResult::default()
     };
     let mut schedules = vec![Schedule::new()];
@@ -251,7 +251,7 @@ fn run_round(
         let schedule = pending
             .next()
             .expect("`run_each` yields one result per run, in order");
-        result.caveats.add(&run);
+        result.proof.add(&run);
         let has_passed = run.verdict.kind == VerdictKind::Ok;
         (result.orders).extend(run.notes.order.clone().map(|order| (order, has_passed)));
         flow = if has_passed {

@@ -5,7 +5,7 @@
 //! with a barrier, are run too, because a bug may allow them.
 
 use super::separation::{Precedence, separate};
-use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
+use crate::run::{FinishedRun, ObservedOrder, PlanProof, RunOptions, RunSpec, run, run_each};
 use gatehouse_judge::record::CallStage;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::plan::{Plan, Race, RaceEvent as Event, RaceOrder};
@@ -60,12 +60,12 @@ pub struct OrderSearchResult {
     pub has_failure: bool,
 }
 
-/// Runs every order of the race of `base`, up to `jobs` in parallel, and adds the runs to `caveats`. Returns `None` if the
+/// Runs every order of the race of `base`, up to `jobs` in parallel, and adds the runs to `proof`. Returns `None` if the
 /// plan has no two racing steps. `advance` gets the total number of runs after each one, and can end the search.
 pub fn explore_orders(
     base: &RunSpec,
     jobs: usize,
-    caveats: &mut Caveats,
+    proof: &mut PlanProof,
     mut advance: impl FnMut(usize) -> ControlFlow<()>,
 ) -> Option<OrderSearchResult> {
     let race = base.plan.racing_steps()?;
@@ -81,7 +81,7 @@ pub fn explore_orders(
         let (mut pending, done) = (orders.iter(), summary.runs);
         let mut add = |run: FinishedRun| {
             let wanted = pending.next().expect("there is one run for each order");
-            caveats.add(&run);
+            proof.add(&run);
             let observed = run.notes.order.as_ref().expect("the run has an order");
             summary.add(wanted, observed, run.verdict.kind == VerdictKind::Ok);
             let rank = (severity(run.verdict.kind), observed.order == *wanted);

@@ -1,7 +1,9 @@
 //! Executes a batch of runs in parallel and delivers the results in the requested order. Each run has its own thread,
 //! so the degree of parallelism affects only the elapsed time, never a result.
 
-use crate::run::{FinishedRun, RunOptions, run};
+use super::finished::FinishedRun;
+use super::options::RunOptions;
+use super::single_run::run;
 use gatehouse_plans::plan::Plan;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

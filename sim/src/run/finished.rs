@@ -1,13 +1,15 @@
 //! The result of a run.
 
-use super::recorder::RunDiagnostics;
+use super::proof::RunProof;
+use super::recorder::{Observations, RunDiagnostics};
+use gatehouse::planted::Bug;
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::subjects::SequenceStep;
-use gatehouse_plans::plan::ExpectedOutcome;
+use gatehouse_plans::plan::{ExpectedOutcome, Plan};
 
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{History, Op, Outcome};
+use gatehouse_judge::record::{History, Op, Outcome, V2Ask};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::time::Duration;
 
@@ -45,6 +47,11 @@ pub struct FinishedRun {
     pub history: History,
     /// Diagnostic data that the history does not contain, such as the injected delays.
     pub notes: RunDiagnostics,
+    pub(crate) observations: Observations,
+    /// What the run has tested of its plan.
+    pub proof: RunProof,
+    /// Whether the run violates an expectation of its plan, and does so without the planted bug too.
+    pub fails_without_bug: bool,
 }
 
 impl FinishedRun {
@@ -52,6 +59,16 @@ impl FinishedRun {
     /// that seed's normal run. For example, `1+7` is seed 1 with one injected delay.
     pub fn name(&self) -> String {
         self.history.header.run_name()
+    }
+
+    /// Returns the number of the last call of the step of `plan` that has this label, if the step has made one.
+    pub fn call_of(&self, plan: &Plan, label: &str) -> Option<u64> {
+        let mut steps = self.observations.steps.iter().map(|(step, _)| step);
+        let label_of =
+            |client: usize, step: usize| plan.clients[client].steps[step].when.label.as_deref();
+        steps
+            .find(|it| label_of(it.client, it.step) == Some(label))?
+            .call
     }
 
     /// Returns the step at which one of the plan's sequences failed.
@@ -72,7 +89,7 @@ impl FinishedRun {
     }
 
     /// Makes `verdict` that of the run and of its history, if the run has passed and `verdict` is not `ok`.
-    pub(super) fn set_undecided(&mut self, verdict: Verdict) {
+    pub fn set_undecided(&mut self, verdict: Verdict) {
         if self.verdict.is_ok() && !verdict.is_ok() {
             self.history.replace_finding(verdict.clone());
             self.notes.other_failure = self.history.header.etcd.as_ref().map(|_| verdict.clone());
@@ -82,16 +99,28 @@ impl FinishedRun {
 
     /// Returns the number of calls that a member allowed or rejected while authentication was on.
     pub fn auth_decisions(&self) -> u64 {
-        let (mut is_on, mut count) = (false, 0);
-        for call in gatehouse_judge::calls::read(&self.history).into_values() {
+        // The v2 API has its own setting.
+        let (mut is_on, mut count) = ([false; 2], 0);
+        for call in gatehouse_judge::calls::in_order(&self.history) {
+            let is_on = &mut is_on[usize::from(matches!(call.op, Op::V2 { .. }))];
             let is_answered = call
                 .outcome
                 .is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it));
-            count += u64::from(is_on && is_answered && !matches!(call.op, Op::Health { .. }));
-            if let (Op::AuthEnable {} | Op::AuthDisable {}, Some(Outcome::Ok(_))) =
-                (call.op, call.outcome)
-            {
-                is_on = *call.op == Op::AuthEnable {};
+            count += u64::from(*is_on && is_answered && !matches!(call.op, Op::Health { .. }));
+            if let Some(Outcome::Ok(_)) = call.outcome {
+                *is_on = match call.op {
+                    Op::AuthEnable {}
+                    | Op::V2 {
+                        ask: V2Ask::Enable {},
+                        ..
+                    } => true,
+                    Op::AuthDisable {}
+                    | Op::V2 {
+                        ask: V2Ask::Disable {},
+                        ..
+                    } => false,
+                    _ => *is_on,
+                };
             }
         }
         count
@@ -101,8 +130,20 @@ impl FinishedRun {
     /// property. A run that only panicked or stopped making progress does not count, nor does an expectation that is wrong.
     pub fn found_bug(&self) -> bool {
         self.bug.is_some()
-            && !self.notes.fails_without_bug
+            && !self.fails_without_bug
             && self.verdict.kind == VerdictKind::Violation
             && self.verdict.property.as_deref() != Some(Property::Panic.id())
+    }
+
+    /// Whether the run has found `bug` through one of the bug's properties, and blames a call of one of the clients `by`
+    /// if there are any.
+    pub fn shows(&self, bug: Bug, by: &[String]) -> bool {
+        let property = self.verdict.property.as_deref().unwrap_or_default();
+        let is_blamed = || {
+            let mut calls = gatehouse_judge::calls::in_order(&self.history);
+            let blamed = calls.find(|call| Some(&call.number) == self.verdict.calls.first());
+            blamed.is_some_and(|call| by.iter().any(|name| name == call.client))
+        };
+        self.found_bug() && bug.properties().contains(&property) && (by.is_empty() || is_blamed())
     }
 }

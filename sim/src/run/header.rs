@@ -1,7 +1,7 @@
 //! Describes a run in the header of its history.
 
 use super::recorder::RunDiagnostics;
-use super::{RunOptions, etcd_verdict, faults};
+use super::{RunOptions, etcd_verdict};
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
 use gatehouse_judge::property::Property;
@@ -56,8 +56,6 @@ pub(super) fn header(
         header.omitted = etcd_verdict::omitted_parts(plan);
         header.omitted.extend(notes.omitted.iter().cloned());
     }
-    let missed = faults::missed_parts(plan, notes).into_iter();
-    (header.omitted).extend(missed.map(|it| format!("{}, which {}", it.name, it.reason)));
     header
 }
 

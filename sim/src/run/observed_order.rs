@@ -1,6 +1,6 @@
 //! Reads from a history in which order the events of the two racing steps have happened.
 
-use super::recorder::{ObservedOrder, Obstacle, RunDiagnostics};
+use super::recorder::{Observations, ObservedOrder, Obstacle};
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::record::{CallStage, History, HistoryEventKind};
 use gatehouse_plans::plan::{ExpectedOutcome, Plan, Race, RaceEvent, RaceOrder};
@@ -10,7 +10,7 @@ use std::mem::discriminant;
 pub(super) fn read(
     plan: &Plan,
     history: &History,
-    notes: &RunDiagnostics,
+    observed: &Observations,
 ) -> Option<ObservedOrder> {
     let (race, wanted) = (plan.racing_steps()?, plan.variation.order.as_ref());
     let all = calls::read(history);
@@ -27,7 +27,7 @@ pub(super) fn read(
         }
         (None, Some(_)) => {
             let calls = [race.call, race.change].map(|it| {
-                let mut steps = notes.steps.iter().map(|(step, _)| step);
+                let mut steps = observed.steps.iter().map(|(step, _)| step);
                 let step = steps.find(|step| {
                     plan.clients[step.client].name == it.client.name && step.step == it.position
                 });
@@ -50,7 +50,7 @@ pub(super) fn read(
         .or_else(|| is_other.then(|| format!("the run had the order {order}")));
     let obstacle = reason.map(|reason| {
         let is_prevented = false;
-        notes.obstacle.clone().unwrap_or(Obstacle {
+        observed.obstacle.clone().unwrap_or(Obstacle {
             reason,
             is_prevented,
         })

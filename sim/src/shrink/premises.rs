@@ -23,7 +23,7 @@ pub(super) fn without_expectations(plan: &Plan) -> Plan {
 
 /// Returns `plan` without the key-value calls that end a client, if they began after the failure in `run`.
 pub(super) fn without_later_calls(plan: &Plan, run: &FinishedRun) -> Plan {
-    let (mut plan, finished) = (plan.clone(), &run.notes.steps);
+    let (mut plan, finished) = (plan.clone(), &run.observations.steps);
     let failed = finished
         .iter()
         .find(|(it, _)| it.call.is_some() && it.call.as_ref() == run.verdict.calls.first());

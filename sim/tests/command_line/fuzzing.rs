@@ -91,9 +91,10 @@ fn fuzz_resumes_from_a_truncated_results_file() {
     let results = report.path().join("fuzz-default.runs.jsonl");
     let text = std::fs::read_to_string(&results).unwrap();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
-    assert_eq!(lines.len(), 4);
+    // The runs stand between the request and the end.
+    assert_eq!(lines.len(), 6);
     // Simulate a crash while the third result was being written.
-    let truncated = [lines[0], lines[1], &lines[2][..lines[2].len() / 2]].concat();
+    let truncated = lines[..3].concat() + &lines[3][..lines[3].len() / 2];
     std::fs::write(&results, truncated).unwrap();
     let rest = json_lines(&fuzz("1..4", &["--resume"]));
     let hashes = |lines: &[serde_json::Value]| -> Vec<serde_json::Value> {
@@ -103,10 +104,7 @@ fn fuzz_resumes_from_a_truncated_results_file() {
             .collect()
     };
     assert_eq!(hashes(&rest), hashes(&whole[2..]));
-    assert_eq!(
-        std::fs::read_to_string(&results).unwrap().lines().count(),
-        4
-    );
+    assert_eq!(stored_runs(&results), 4);
     let assert_resume_rejected = |seeds, reason| {
         let arguments = ["fuzz", "--seeds", seeds, "--format", "json", "--resume"];
         assert_rejected(report.path(), &arguments, reason);
@@ -115,9 +113,9 @@ fn fuzz_resumes_from_a_truncated_results_file() {
     let fewer = fuzz("1..2", &["--resume"]);
     assert!(json_lines(&fewer).is_empty(), "{}", stdout(&fewer));
     let text = std::fs::read_to_string(&results).unwrap();
-    let mut first: serde_json::Value = serde_json::from_str(lines[0]).unwrap();
+    let mut first: serde_json::Value = serde_json::from_str(lines[1]).unwrap();
     first["commit"] = "abc1234".into();
-    std::fs::write(&results, text.replace(lines[0], &format!("{first}\n"))).unwrap();
+    std::fs::write(&results, text.replace(lines[1], &format!("{first}\n"))).unwrap();
     assert_resume_rejected(
         "1..4",
         "has the results of commit abc1234, but this build is from commit",
@@ -144,7 +142,7 @@ fn fuzz_command_exits_2_if_the_results_file_is_locked() {
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();
     first.lock().unwrap();
-    let reason = "fuzz-default.runs.jsonl: locked by another fuzz process";
+    let reason = "fuzz-default.runs.jsonl: locked by another search";
     for more in [&["--format", "json"][..], &["--resume"]] {
         let fuzz = [&["fuzz", "--seed", "1"], more].concat();
         assert_rejected(report.path(), &fuzz, reason);
@@ -152,7 +150,7 @@ fn fuzz_command_exits_2_if_the_results_file_is_locked() {
 }
 
 #[test]
-fn fuzz_saves_its_results_and_exits_0_on_sigint() {
+fn fuzz_saves_its_results_and_is_undecided_on_sigint() {
     use std::io::BufRead as _;
     use std::process::Stdio;
     let report = tempfile::tempdir().unwrap();
@@ -174,14 +172,23 @@ fn fuzz_saves_its_results_and_exits_0_on_sigint() {
     assert!(sent.success());
     let printed = 1 + lines.map(Result::unwrap).count();
     let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    assert_eq!(output.status.code(), Some(5), "{}", stderr(&output));
     assert!(
         stderr(&output).contains("run the same command with --resume to continue"),
         "{}",
         stderr(&output)
     );
-    let results = std::fs::read_to_string(report.path().join("fuzz-default.runs.jsonl")).unwrap();
-    assert_eq!(results.lines().count(), printed);
+    assert_eq!(
+        stored_runs(&report.path().join("fuzz-default.runs.jsonl")),
+        printed
+    );
+}
+
+fn stored_runs(results: &Path) -> usize {
+    let text = std::fs::read_to_string(results).unwrap();
+    text.lines()
+        .filter(|line| line.contains("trace_hash"))
+        .count()
 }
 
 /// A plan that shows the bug of [`BUG_ARGS`], and is quick to shrink. Two of its ten calls are needed.

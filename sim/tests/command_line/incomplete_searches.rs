@@ -65,8 +65,5 @@ fn report_is_undecided_until_the_search_has_passed() {
         let summary = simulate(&report, &["report", report.to_str().unwrap()]);
         assert_eq!(summary.status.code(), Some(expected), "{summary:?}");
         assert_eq!(stdout(&summary).contains("never reached"), expected == 5);
-        let mut files = report.read_dir().unwrap().map(|it| it.unwrap().file_name());
-        let has_record = files.any(|it| it.to_string_lossy().starts_with("explore-p-1-"));
-        assert_eq!(has_record, expected == 5);
     }
 }

@@ -99,6 +99,22 @@ fn pass_of_one_plan_hides_no_failure_of_another_with_its_name() {
 }
 
 #[test]
+fn corrected_plan_clears_its_failure_from_another_checkout() {
+    let report = tempfile::tempdir().unwrap();
+    for (expect, code) in [("denied", 1), ("ok", 0)] {
+        let checkout = tempfile::tempdir().unwrap();
+        let plans = checkout.path().join("plans");
+        std::fs::create_dir(&plans).unwrap();
+        write(checkout.path().join(".git"), "").unwrap();
+        simulate(
+            report.path(),
+            &["run", &write_put_plan(&plans, "mine", expect, "")],
+        );
+        assert_eq!(report_code(report.path()), code);
+    }
+}
+
+#[test]
 fn search_of_one_plan_hides_no_undecided_search_of_another_with_its_name() {
     let report = tempfile::tempdir().unwrap();
     let plan = write_put_plan(report.path(), "mine", "ok", "cluster.members = 1");
@@ -251,8 +267,8 @@ fn sigterm_keeps_the_results() {
         ("run race-login --seeds 1..9999", 5, "\nundecided: "),
         (
             "fuzz --profile v2 --minutes 5",
-            0,
-            "\nok: interrupted after ",
+            5,
+            "\nundecided: interrupted after ",
         ),
         (
             "fuzz --profile v2 --minutes 5 --bug lock-key-stays",
@@ -301,7 +317,11 @@ fn sigterm_keeps_the_results() {
         let output = child.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{line}");
         assert_has(&stdout(&output), &[result]);
-        if line.starts_with("matrix") || line.starts_with("explore") {
+        if ["run", "fuzz", "matrix", "explore"]
+            .iter()
+            .any(|it| line.starts_with(it))
+            && !line.contains("--bug")
+        {
             let summary = run_line(
                 report.path(),
                 &format!("report {}", report.path().display()),

@@ -55,7 +55,7 @@ fn exit_code_agrees_with_the_last_line() {
         (
             "",
             0,
-            "ok: 2 cells with seed 1; 0 failed, 0 not proved; the caller was denied in 2,",
+            "ok: 2 cells with seed 1; 0 failed, 0 untested; the caller was denied in 2,",
         ),
         (" --shard 3/3", 0, "nothing to run: this shard is empty"),
         (

@@ -15,10 +15,10 @@ fn run_and_explore_name_the_parts_that_tested_nothing() {
         [[client]]\nname = 'c'\nsteps = [{ do = 'role-delete', role = 'r', label = 'a' },\
         { do = 'get', key = 'k', after_ms = 50, expect = 'denied' }]";
     write(&file, plan).unwrap();
-    for (command, verdict) in [("run", "without effect: 4"), ("explore", "undecided: ")] {
+    for (command, verdict) in [("run", "parts left out: 2"), ("explore", "undecided: ")] {
         let parts = [
-            "step 1 of client \"c\" (role-delete r) never succeeded; it was refused",
-            "step 2 of client \"c\" (get k) was never decided",
+            "step 1 of client \"c\" (role-delete r) was refused",
+            "step 2 of client \"c\" (get k) was not decided",
             "fault 2 (heal), which never happened",
             "window 2 (backup-chunk-to-next), which was never reached",
             verdict,
@@ -84,7 +84,7 @@ fn run_of_all_scenarios_has_a_row_for_each_folder_and_ends_with_the_races() {
 #[test]
 fn failure_has_its_proof_only_with_verbose() {
     let report = tempfile::tempdir().unwrap();
-    let replay = "replay race-revoked-write --seed 1+11 --bug check-at-api-layer/a";
+    let replay = "replay race-revoked-write --seed 1+3 --bug check-at-api-layer/a";
     for (flag, has_proof) in [("", false), (" --verbose", true)] {
         let text = stdout(&run_line(report.path(), &format!("{replay}{flag}")));
         assert_has(&text, &["observed:", "the race:", "again:"]);

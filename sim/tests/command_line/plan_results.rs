@@ -101,6 +101,21 @@ fn own_folder_and_its_mistakes_do_not_hide_the_built_in_scenarios() {
 }
 
 #[test]
+fn bugs_reports_a_plan_that_does_not_show_what_it_lists() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenarios = directory.path().join("scenarios");
+    std::fs::create_dir(&scenarios).unwrap();
+    write_put_plan(&scenarios, "mine", "ok", "shows = ['token-activation-lag']");
+    let mut command = command(
+        directory.path(),
+        &["bugs", "token-activation-lag", "--seed", "1"],
+    );
+    let output = command.current_dir(&directory).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(stdout(&output).contains("NOT FOUND by "), "{output:?}");
+}
+
+#[test]
 fn error_in_a_fault_names_its_field() {
     let report = tempfile::tempdir().unwrap();
     for (fields, reason) in [
@@ -118,9 +133,9 @@ fn error_in_a_fault_names_its_field() {
 fn long_list_of_notes_is_cut() {
     let report = tempfile::tempdir().unwrap();
     let path = report.path().join("notes.toml");
-    let refused = "{ do = 'lease-revoke', lease = 7 }, ".repeat(45);
+    let faults = "{ kind = 'heal', at_ms = 9000 }, ".repeat(45);
     let plan = format!(
-        "version = 1\nname = 'p'\nclient = [{{ name = 'c', steps = [{refused}{{ do = 'get', key = 'k' }}] }}]"
+        "version = 1\nname = 'p'\nfault = [{faults}]\nclient = [{{ name = 'c', steps = [{{ do = 'get', key = 'k' }}] }}]"
     );
     std::fs::write(&path, plan).unwrap();
     let output = simulate(report.path(), &["run", path.to_str().unwrap()]);

@@ -77,7 +77,12 @@ fn campaign_with_a_missing_foreign_or_cut_shard_is_incomplete() {
     let incomplete = ", but the campaign is incomplete\n";
     fuzz("--seeds 1..2 --shard 1/3");
     assert_has(&summary(), &[incomplete, "no results from fuzz-v2-2-of-3"]);
-    std::fs::write(report.path().join("fuzz-v2-1-of-3.runs.jsonl"), "").unwrap();
+    let keep_only_request = |name: &str| {
+        let file = report.path().join(name);
+        let text = std::fs::read_to_string(&file).unwrap();
+        std::fs::write(file, text.split_inclusive('\n').next().unwrap()).unwrap();
+    };
+    keep_only_request("fuzz-v2-1-of-3.runs.jsonl");
     assert_has(&summary(), &[incomplete, "fuzz-v2-1-of-3 is incomplete"]);
     fuzz("--seeds 1..2 --shard 1/3 --resume");
     fuzz("--seeds 3..4 --shard 2/3");
@@ -87,10 +92,29 @@ fn campaign_with_a_missing_foreign_or_cut_shard_is_incomplete() {
         !summary().contains(incomplete),
         "the third shard has no seeds"
     );
-    std::fs::write(report.path().join("fuzz-v2-2-of-3.runs.jsonl"), "").unwrap();
+    keep_only_request("fuzz-v2-2-of-3.runs.jsonl");
     assert_has(&summary(), &[incomplete, "fuzz-v2-2-of-3 is incomplete"]);
     fuzz("--seeds 1..2 --shard 2/3 --resume");
     assert!(!summary().contains(incomplete));
+}
+
+#[test]
+fn report_combines_the_shards_in_the_folders_below_it() {
+    let night = tempfile::tempdir().unwrap();
+    for (shard, is_missing) in [(1, true), (2, false)] {
+        let line = format!("fuzz --profile v2 --seeds 1..2 --shard {shard}/2");
+        run_line(&night.path().join(format!("a/shard-{shard}")), &line);
+        let summary = stdout(&simulate(
+            night.path(),
+            &["report", night.path().to_str().unwrap()],
+        ));
+        assert_has(&summary, &[&format!("{shard} of {shard} run")]);
+        assert_eq!(
+            summary.contains("no results from fuzz-v2-2-of-2"),
+            is_missing,
+            "{summary}"
+        );
+    }
 }
 
 #[test]
@@ -307,8 +331,8 @@ fn history_stands_for_its_run_until_its_plan_changes() {
     std::fs::write(file("mine-3.toml"), plan).unwrap();
     for (run, history) in [
         (
-            "race-revoked-write --seed 1+13 --bug check-at-api-layer/a",
-            "race-revoked-write-1-d13-check-at-api-layer-a.jsonl",
+            "race-revoked-write --seed 1+4 --bug check-at-api-layer/a",
+            "race-revoked-write-1-d4-check-at-api-layer-a.jsonl",
         ),
         ("v2:1", "fuzz-v2-1.jsonl"),
         (&format!("{} --seed 3", file("mine-3.toml")), "mine-3.jsonl"),

@@ -175,7 +175,7 @@ fn explore_command_says_what_it_has_left_out() {
         "tried only delays; no violation",
         "not tried: the orders of two calls, which need two steps as `from` and `until` in [race]; crashes",
         "elections and lost messages",
-        "the `expect` of step 1 of client \"a\" (get k) was not decided in ",
+        "the `expect` of step 1 of client \"a\" (get k) was not decided: ",
     ];
     assert_has(
         &stdout(&simulate(report.path(), &["explore", &plan])),
@@ -277,14 +277,15 @@ fn explore_command_resumes_an_interrupted_search() {
     // Simulate a crash that cut off the last line of the file of passed schedules.
     let log = report
         .path()
-        .join("race-revoked-write-1-lock-key-stays-2-of-8.schedules");
+        .join("explore-race-revoked-write-1-d1-c0-lock-key-stays-2-of-8.runs.jsonl");
     let complete = std::fs::read_to_string(&log).unwrap();
-    std::fs::write(&log, &complete[..complete.rfind('\n').unwrap() - 1]).unwrap();
+    std::fs::write(&log, &complete[..complete.rfind("passed").unwrap()]).unwrap();
     assert_eq!(result(&format!("{command} --resume")), first);
     let resumed = std::fs::read_to_string(&log).unwrap();
     assert_eq!(resumed.lines().count(), complete.lines().count() + 1);
 
-    let other = format!("{command} --resume --general");
+    std::fs::write(&log, resumed.replace(r#""plan":""#, r#""plan":"0"#)).unwrap();
+    let other = format!("{command} --resume");
     assert_rejected(
         report.path(),
         &Vec::from_iter(other.split(' ')),

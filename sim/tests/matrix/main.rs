@@ -48,7 +48,7 @@ fn reversals(cell: &Cell, run: &FinishedRun) -> Vec<History> {
         }
         _ => cell.change.is_gain,
     };
-    if run.notes.cell_answer == Some(CellAnswer::Allowed) && keeps_token && !cell.call.is_v2() {
+    if run.proof.cell_answer() == Some(CellAnswer::Allowed) && keeps_token && !cell.call.is_v2() {
         denials.push(refused("Unauthenticated", "invalid auth token"));
     }
     let histories = denials.into_iter().map(|it| reversed(cell, run, it));
@@ -57,7 +57,7 @@ fn reversals(cell: &Cell, run: &FinishedRun) -> Vec<History> {
 
 fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> {
     let (plan, all) = (cell.plan(), calls::read(&run.history));
-    let labelled = |label| all.get(&run.notes.call_of(&plan, label)?);
+    let labelled = |label| all.get(&run.call_of(&plan, label)?);
     let call = labelled("call")?;
     let warm_up = labelled("warm").unwrap_or(call);
     let opposite = match call.outcome? {
@@ -70,10 +70,10 @@ fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> 
         {
             return None;
         }
-        _ if run.notes.cell_answer == Some(CellAnswer::Allowed) => denial,
+        _ if run.proof.cell_answer() == Some(CellAnswer::Allowed) => denial,
         Outcome::Refused { .. } if cell.has_warm_up() => warm_up.outcome?.clone(),
         Outcome::Refused { .. } => Outcome::Ok(Box::default()),
-        _ if run.notes.cell_answer == Some(CellAnswer::Unavailable) => return None,
+        _ if run.proof.cell_answer() == Some(CellAnswer::Unavailable) => return None,
         // `docs/auth.md`: "a running call whose token expires" continues, so a held stream may.
         Outcome::Ok(_) if cell.phase == Phase::Held && cell.change.name.starts_with("token-") => {
             return None;
@@ -107,7 +107,7 @@ fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> 
         |it| matches!(it.what, HistoryEventKind::Return { call: number, .. } if number == call.number),
     )?;
     let has_ended_early = !matches!(call.outcome?, Outcome::Refused { .. });
-    if has_ended_early && run.notes.cell_answer == Some(CellAnswer::Denied) {
+    if has_ended_early && run.proof.cell_answer() == Some(CellAnswer::Denied) {
         // A client has one call at a time.
         for later in &mut events[position..] {
             if let HistoryEventKind::Invoke { client, .. } = &mut later.what
@@ -154,10 +154,10 @@ fn slice_passes_and_the_checker_judges_each_decision() {
     let (mut allowed, mut failed, mut decisions) = (Vec::new(), Vec::new(), 0);
     run_each(cells.len(), spec, 2, |run| {
         let cell = pending.next().unwrap();
-        let answers = run.notes.cell_answers.iter();
+        let answers = run.proof.cell_answers.iter();
         allowed.extend(answers.filter_map(|it| (it.1 == CellAnswer::Allowed).then_some(it.0)));
         decisions += run.auth_decisions();
-        if run.verdict.kind != VerdictKind::Ok || run.notes.cell_answer.is_none() {
+        if run.verdict.kind != VerdictKind::Ok || run.proof.cell_answer().is_none() {
             failed.push((run.verdict.kind != VerdictKind::Violation, cell));
             return ControlFlow::Continue(());
         }
@@ -175,7 +175,8 @@ fn slice_passes_and_the_checker_judges_each_decision() {
             if verdict.kind != VerdictKind::Violation && !is_noticed {
                 problems.push(format!(
                     "{}, if not {:?}: {verdict}",
-                    run.scenario, run.notes.cell_answer
+                    run.scenario,
+                    run.proof.cell_answer()
                 ));
             }
         }
@@ -212,7 +213,7 @@ fn error_that_stands_for_a_decision_is_judged() {
         // The audit record of the original answer would reveal the change.
         plan.cluster.audit = None;
         let run = run(&plan.clone().into(), 1, &RunOptions::default());
-        let (last, mut history) = (run.notes.call_of(&plan, "call").unwrap(), run.history);
+        let (last, mut history) = (run.call_of(&plan, "call").unwrap(), run.history);
         history
             .events
             .retain(|it| !matches!(it.what, HistoryEventKind::Served { call, .. } if call == last));

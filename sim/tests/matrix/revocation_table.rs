@@ -112,7 +112,7 @@ fn answers(cell: &Cell) -> Vec<(Cell, CellAnswer)> {
         brief: true,
         ..RunOptions::default()
     };
-    run(&cell.plan().into(), 1, &options).notes.cell_answers
+    run(&cell.plan().into(), 1, &options).proof.cell_answers
 }
 
 fn answer(cell: &Cell) -> Option<CellAnswer> {
@@ -276,7 +276,7 @@ fn outcome(plan: Plan, bug: Option<Bug>) -> (CellAnswer, Option<String>) {
         ..RunOptions::default()
     };
     let run = run(&plan.clone().into(), 1, &options);
-    let call = calls::read(&run.history)[&run.notes.call_of(&plan, "call").unwrap()];
+    let call = calls::read(&run.history)[&run.call_of(&plan, "call").unwrap()];
     let answer = match call.outcome.unwrap() {
         Outcome::Ok(_) => CellAnswer::Allowed,
         Outcome::Refused { code, .. } if code != "Unavailable" => CellAnswer::Denied,

@@ -7,9 +7,10 @@
 #[path = "../bugs/mod.rs"]
 mod bugs;
 mod concurrent_steps;
-mod evidence;
 mod fault_timing;
+mod goals;
 mod large_values;
+mod lost_calls;
 mod matrix;
 mod orders;
 mod own_scenarios;

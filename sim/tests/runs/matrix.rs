@@ -15,7 +15,7 @@ fn every_twentieth_cell_of_the_slice_passes() {
     for cell in cells.iter().step_by(20) {
         let run = run(&cell.plan().into(), 1, &options);
         assert!(run.verdict.is_ok(), "{}:1: {}", run.scenario, run.verdict);
-        assert!(run.notes.cell_answer.is_some(), "{}", run.scenario);
+        assert!(run.proof.cell_answer().is_some(), "{}", run.scenario);
     }
 }
 

@@ -7,7 +7,7 @@ use gatehouse_judge::record::{AnnotationKind, CallStage, Event, HistoryEventKind
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::explore::{OrderSummary, explore_orders};
 use gatehouse_sim::plan::{HeldAt, MaxStaleness, Plan, RaceOrder, RandomRange, scenarios};
-use gatehouse_sim::run::{Caveats, FinishedRun, RunOptions, RunSpec, run};
+use gatehouse_sim::run::{FinishedRun, PlanProof, RunOptions, RunSpec, run};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ fn search(plan: Plan, bug: Option<&str>) -> OrderSummary {
         },
     };
     let go_on = |_| ControlFlow::Continue(());
-    let found = explore_orders(&spec, 1, &mut Caveats::default(), go_on);
+    let found = explore_orders(&spec, 1, &mut PlanProof::default(), go_on);
     found.unwrap().summary
 }
 
@@ -367,12 +367,11 @@ fn hold_runs_out_before_an_election_or_a_timeout_and_says_so() {
             3_000,
         );
         let sentence =
-            format!("the hold of \"call\" at {at} ran out before \"change\" is answered");
+            format!("untested: the hold of \"call\" at {at} ran out before \"change\" is answered");
         assert_eq!(
             (run.verdict.kind, &run.verdict.sentence),
             (VerdictKind::Undecided, &sentence)
         );
-        assert!(run.notes.untested.is_empty(), "{:?}", run.notes.untested);
         assert_no_election(&run);
     }
     let unreached = held_run(
@@ -382,7 +381,7 @@ fn hold_runs_out_before_an_election_or_a_timeout_and_says_so() {
     );
     assert_eq!(unreached.verdict.kind, VerdictKind::Undecided);
     assert!(
-        unreached.verdict.sentence.ends_with("was never reached"),
+        unreached.verdict.sentence.contains("was never reached"),
         "{}",
         unreached.verdict
     );
@@ -492,12 +491,11 @@ fn order_holds_a_stream_between_its_chunks() {
         let plan = Arc::new(plan);
         let clean = run(&plan, 1, &RunOptions::default());
         assert!(clean.verdict.is_ok(), "{}", clean.verdict);
-        assert!(
-            clean
-                .notes
-                .untested
-                .values()
-                .any(|it| it.contains("permission denied")),
+        let number = clean.call_of(&plan, "call").unwrap();
+        let denial = gatehouse_judge::calls::read(&clean.history)[&number].denial();
+        assert_eq!(
+            denial,
+            Some(gatehouse_judge::Refusal::PermissionDenied),
             "{call}"
         );
         let has_chunks = |event: &Event| {

@@ -5,7 +5,7 @@ use super::{run_plan, verdict};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::reduce::removal::ShrinkablePlanSection;
 use gatehouse_sim::plan::{MemberSelector, Plan};
-use gatehouse_sim::run::Caveats;
+use gatehouse_sim::run::PlanProof;
 
 #[test]
 fn shrinking_keeps_the_reasons_of_an_expectation_that_is_the_failure() {
@@ -18,20 +18,6 @@ fn shrinking_keeps_the_reasons_of_an_expectation_that_is_the_failure() {
         (&plan.setup, plan.calls() - 1)
     );
     assert_eq!(shrunk.faults, []);
-}
-
-#[test]
-fn expectation_is_not_enforced_after_a_failed_step() {
-    let misspelt = tutorial().replace("\"writer\", wait_for", "'writr', wait_for");
-    for text in [
-        misspelt.replace("wait_for = \"revoke\"", "after_ms = 900"),
-        misspelt,
-    ] {
-        let run = run_plan(&text, false);
-        assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
-        let step = "step 2 of client \"admin\" (revoke-role alice writr), which was refused";
-        assert!(run.verdict.sentence.contains(step), "{}", run.verdict);
-    }
 }
 
 #[test]
@@ -114,18 +100,19 @@ fn mistake_in_the_plan_is_undecided_and_names_its_field() {
 }
 
 #[test]
-fn fault_that_breaks_a_repeated_step_or_delays_a_cancellation_leaves_the_expectation_undecided() {
-    for steps in [
-        "{ do = 'lease-grant', lease = 1, ttl = 2 }, { do = 'lease-keep-alive', lease = 1, repeat = 4, after_ms = 300 },
-         { do = 'put', key = 'k', value = 'v', lease = 1, expect = 'ok', member = 'leader' }",
-        "{ do = 'watch', key = 'k', for_ms = 700, expect = 'cancelled' }",
+fn fault_excuses_an_expectation_only_if_the_model_would_meet_it() {
+    let renewals = "{ do = 'lease-grant', lease = 1, ttl = 2 }, { do = 'lease-keep-alive', lease = 1, repeat = 4, after_ms = 300 },
+        { do = 'put', key = 'k', value = 'v', lease = 1, expect = 'ok', member = 'leader' }";
+    let watch = "{ do = 'watch', key = 'k', for_ms = 700, expect = 'cancelled' }";
+    for (steps, kind) in [
+        (renewals, VerdictKind::Undecided),
+        (watch, VerdictKind::Violation),
     ] {
         let plan = format!(
             "version = 1\nname = 'p'\nfault = [{{ kind = 'kill', member = 'follower', at_ms = 500 }}]
              [[client]]\nname = 'a'\nmember = {{ fault = 1 }}\nsteps = [{steps}]"
         );
-        let run = run_plan(&plan, false);
-        assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
+        assert_eq!(run_plan(&plan, false).verdict.kind, kind);
     }
 }
 
@@ -148,9 +135,9 @@ fn watch_can_be_expected_to_be_cancelled_or_to_stay_open() {
             false,
         );
         assert_eq!(run.verdict.kind, kind, "{}", run.verdict);
-        let mut caveats = Caveats::default();
-        caveats.add(&run);
-        let notes = Vec::from_iter(caveats.lines().map(|it| it.contains("was cancelled")));
+        let mut proof = PlanProof::default();
+        proof.add(&run);
+        let notes = Vec::from_iter(proof.notes().map(|it| it.contains("was cancelled")));
         assert_eq!(notes, Vec::from_iter((expect == "ok").then_some(true)));
     }
 }

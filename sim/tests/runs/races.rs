@@ -247,7 +247,7 @@ fn scheduled_run(scenario: &str, variation: &str, bug: &str) -> FinishedRun {
 
 #[test]
 fn login_with_an_old_password_is_marked_and_not_the_use_of_its_token() {
-    let run = scheduled_run("race-login", "+15", "authn-changepw-toctou/a");
+    let run = scheduled_run("race-login", "+11", "authn-changepw-toctou/a");
     let mut steps = diagram(&run);
     steps.retain(|step| step.is_blamed);
     assert!(!steps.is_empty());
@@ -256,7 +256,7 @@ fn login_with_an_old_password_is_marked_and_not_the_use_of_its_token() {
 
 #[test]
 fn revoked_write_shows_its_check_and_what_fixes_the_order() {
-    let run = scheduled_run("race-revoked-write", "+11", "check-at-api-layer/a");
+    let run = scheduled_run("race-revoked-write", "+3", "check-at-api-layer/a");
     let lines = race(&run.history, &run.verdict).concat();
     assert!(lines.contains("it had checked the caller earlier, at auth revision 7"));
     assert!(diagram(&run).iter().all(|it| !it.label.contains("checked")));

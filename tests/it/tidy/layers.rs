@@ -72,6 +72,10 @@ const JUDGE: &ModuleLayerTable = &[
     ("judgement", &["passes", "record", "report", "verdict"]),
     ("black_box", &["record", "report"]),
     ("marks", &["facts", "model", "record", "text"]),
+    (
+        "counterfactual",
+        &["facts", "model", "record", "rules", "text"],
+    ),
 ];
 
 /// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module

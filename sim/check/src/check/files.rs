@@ -6,10 +6,11 @@ use crate::CheckError;
 use crate::file_error::with_path;
 use crate::jepsen::HistoryFormat;
 use gatehouse_judge::history_file::HistoryError;
+use gatehouse_judge::record::FORMAT;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// End of the names of the files with the results of `gatehouse-sim fuzz`, which are not histories.
+/// End of the names of the files with the results of `gatehouse-sim`, which are not histories.
 pub const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
@@ -40,9 +41,9 @@ pub fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CheckError> {
         let mut found = find_recursively(path)?;
         if found.is_empty() {
             return Err(CheckError::Usage(format!(
-                "{}: no history in this directory (looked for files ending in .{})",
+                "{}: no history in this directory (looked for files that end in .{} or begin with events)",
                 path.display(),
-                EXTENSIONS.join(", .") + ", .json, .csv, .gz"
+                EXTENSIONS.join(", .")
             )));
         }
         found.sort();
@@ -113,31 +114,31 @@ fn jepsen_history_in(folder: &Path) -> Option<PathBuf> {
     find(history).filter(|_| is_run)
 }
 
+/// Whether `path` is named like a history, or begins like one.
 fn is_history(path: &Path) -> bool {
-    let extension = path.extension().and_then(|extension| extension.to_str());
-    // Most files with these extensions are not histories. One that cannot be read is included, so that the error is
-    // reported.
-    let begins_like = |is_history: fn(&[u8]) -> bool| {
-        Input::open(path).map_or(true, |input| is_history(&input.prefix))
-    };
-    let has_events = |prefix: &[u8]| match HistoryFormat::of(
-        String::from_utf8_lossy(prefix).trim_start_matches('\u{feff}'),
-    ) {
-        Some(HistoryFormat::Json) => jepsen::is_json(prefix),
-        format => format.is_some(),
-    };
-    match extension {
-        Some("json") => return begins_like(jepsen::is_json),
-        Some("csv") => return begins_like(has_events),
-        Some("gz") => {
-            let plain = path.with_extension("");
-            let mut known = EXTENSIONS.iter().chain(&["json", "csv"]);
-            return known.any(|it| plain.extension() == Some(it.as_ref()))
-                && !plain.exists()
-                && begins_like(has_events);
-        }
-        _ => {}
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+    if name.ends_with(RESULTS_SUFFIX) {
+        return false;
     }
-    let is_result = path.to_string_lossy().ends_with(RESULTS_SUFFIX);
-    !is_result && extension.is_some_and(|extension| EXTENSIONS.contains(&extension))
+    // A file that cannot be read is included, so that the error is reported.
+    EXTENSIONS.contains(&extension)
+        || Input::open(path).map_or(true, |input| begins_with_events(&input.prefix))
+}
+
+fn begins_with_events(prefix: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(prefix);
+    match HistoryFormat::of(text.trim_start_matches('\u{feff}')) {
+        Some(HistoryFormat::Json) => jepsen::is_json(prefix) || text.contains(FORMAT),
+        // A comment of many languages looks like a tag of EDN, and the source of a test names Jepsen's loggers.
+        Some(HistoryFormat::Edn) => text
+            .split(|it: char| it.is_whitespace() || "{,".contains(it))
+            .any(|it| it == ":f"),
+        Some(HistoryFormat::Log) => text.contains("INFO"),
+        format => format.is_some(),
+    }
 }

@@ -95,11 +95,13 @@ struct OffsetToLineNumberConverter<'t> {
 }
 
 impl<'t> OffsetToLineNumberConverter<'t> {
-    /// Creates a line counter for `text`. Returns `None` if two events start on the same line, because line numbers
-    /// would then not identify events. The two events of one row have the same offset, and count as one.
+    /// Creates a line counter for `text`. Returns `None` if two events start on the same line or are not in the order of
+    /// their lines, because line numbers would then not order the events. The two events of one row have the same offset,
+    /// and count as one.
     fn of(text: &'t str, events: &[JepsenEvent<'_>]) -> Option<OffsetToLineNumberConverter<'t>> {
         let share_a_line = |pair: &[JepsenEvent<'_>]| {
-            pair[0].at < pair[1].at && !text[pair[0].at..pair[1].at].contains('\n')
+            pair[0].at > pair[1].at
+                || pair[0].at < pair[1].at && !text[pair[0].at..pair[1].at].contains('\n')
         };
         let (at, line) = (0, 1);
         let lines = OffsetToLineNumberConverter { text, at, line };

@@ -13,7 +13,9 @@ use super::mutex::MutexEventDecoder;
 use super::options::CheckOptions;
 use super::parse_error::JepsenParseError;
 use super::register::{RegisterEventDecoder, canonical_value, initial_value_hint};
+use super::rows::names_caller_or_resource;
 use super::source::{Source, read_text};
+use super::time_order::sort_by_time;
 use super::versions::{self, VersionedRegisterEventDecoder};
 use crate::auth::{AuthCheck, AuthReport};
 use gatehouse_judge::history_file::HistoryError;
@@ -250,6 +252,14 @@ fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenPars
     let (format, len, has_rows) = (source.format, source.count_calls(), source.has_rows());
     let events = &mut source.events;
     let initial = options.initial_value.as_deref();
+    if has_rows
+        && !events.iter().any(names_caller_or_resource)
+        && options.model != Some(DataModel::Auth)
+    {
+        let what = "only the model auth reads one line for each call; the other models need two events, of the types \
+                    `invoke` and `ok`, in the order of their times";
+        return Err(JepsenParseError::new(0, what));
+    }
     let model = options.model.or(has_rows.then_some(DataModel::Auth));
     let model = model.unwrap_or_else(|| DataModel::guess(events));
     model.check_supports(events)?;
@@ -272,10 +282,36 @@ fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenPars
             has_versions = versions::split_versions(events);
         }
     }
-    let events = &source.events;
-    let registers = RegisterEventDecoder(format);
-    let register = initial_register(model, initial)?;
-    let calls: Box<dyn TypeErasedHistoryAndModel> = match model {
+    let history = JepsenHistory {
+        format,
+        model,
+        calls: build_calls(&source, model, has_versions, options)?,
+        len,
+        error_summary: summarise_errors(&source.events),
+        initial_value_hint: initial_value_hint(&source.events)
+            .filter(|_| initial.is_none() && is_register(model)),
+    };
+    // The model `auth` follows the times itself.
+    if model != DataModel::Auth
+        && let Some(disorder) = sort_by_time(&mut source.events)?
+        && build_calls(&source, model, has_versions, options)?.check_briefly()
+            != history.judge_briefly()
+    {
+        return Err(disorder);
+    }
+    Ok(history)
+}
+
+fn build_calls(
+    source: &Source<'_>,
+    model: DataModel,
+    has_versions: bool,
+    options: &CheckOptions,
+) -> Result<Box<dyn TypeErasedHistoryAndModel>, JepsenParseError> {
+    let (text, events) = (source.text, &source.events);
+    let registers = RegisterEventDecoder(source.format);
+    let register = initial_register(model, options.initial_value.as_deref())?;
+    Ok(match model {
         DataModel::Register | DataModel::CasRegister if has_versions => {
             let decoder = VersionedRegisterEventDecoder(registers);
             let history = build_history(text, events, &decoder)?;
@@ -301,18 +337,9 @@ fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenPars
         DataModel::Auth => {
             let mut reader = AuthReader::default();
             let (unit, ignored) = (options.time_unit, &options.ignored_fields);
-            reader.add(&source, None, unit, options.needs_times(), ignored)?;
+            reader.add(source, None, unit, options.needs_times(), ignored)?;
             finish_auth(reader, options)?
         }
-    };
-    Ok(JepsenHistory {
-        format,
-        model,
-        calls,
-        len,
-        error_summary: summarise_errors(events),
-        initial_value_hint: initial_value_hint(events)
-            .filter(|_| initial.is_none() && is_register(model)),
     })
 }
 

@@ -35,6 +35,7 @@ mod parse_error;
 mod register;
 mod rows;
 mod source;
+mod time_order;
 mod versions;
 
 #[cfg(test)]

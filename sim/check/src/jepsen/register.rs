@@ -6,6 +6,7 @@ use super::event::{JepsenEvent, JepsenEventType, abbreviate};
 use super::format::HistoryFormat;
 use super::keys::key;
 use super::parse_error::JepsenParseError;
+use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::objects::{Register, RegisterCall, RegisterOperation, RegisterResponse};
 use gatehouse_judge::text::Text;
 
@@ -91,7 +92,8 @@ pub(super) fn canonical_value(text: &str) -> Option<Text> {
     }
 }
 
-/// Suggests an initial value if the first successful read or compare-and-set saw a value that no call had tried to write.
+/// Suggests an initial value if the first successful read or compare-and-set saw a value that no call had tried to write,
+/// before any write to its register had succeeded.
 pub(super) fn initial_value_hint(events: &[JepsenEvent<'_>]) -> Option<String> {
     let is_observation =
         |event: &JepsenEvent<'_>| event.stage == JepsenEventType::Ok && event.f != "write";
@@ -101,12 +103,16 @@ pub(super) fn initial_value_hint(events: &[JepsenEvent<'_>]) -> Option<String> {
         _ => event.value.as_ref().map(|form| (value(form), value(form))),
     };
     let (seen, _) = values(&events[position]).filter(|(seen, _)| &**seen != "nil")?;
-    let mut writes = events[..position]
-        .iter()
-        .filter(|event| event.f != "read")
-        .filter_map(values);
-    (!writes.any(|(_, written)| written == seen)).then(|| {
-        let seen = abbreviate(&seen);
+    let writes = events[..position].iter().filter(|event| event.f != "read");
+    let register = key(&events[position]);
+    let is_overwritten =
+        |event: &JepsenEvent<'_>| event.stage == JepsenEventType::Ok && key(event) == register;
+    let is_initial = !writes.clone().any(is_overwritten)
+        && !writes
+            .filter_map(values)
+            .any(|(_, written)| written == seen);
+    is_initial.then(|| {
+        let seen = one_line(&seen);
         format!("the first call that saw a value saw {seen}, which no call had written; if that is the registers' initial value, use --initial-value")
     })
 }

@@ -71,6 +71,14 @@ pub(super) fn is_row(form: &EdnValueWithOffset<'_>) -> bool {
         })
 }
 
+/// Whether the event of a row has an argument that only the model `auth` knows.
+pub(super) fn names_caller_or_resource(event: &JepsenEvent<'_>) -> bool {
+    let Some(EdnValue::Map(arguments)) = event.value.as_ref().map(|it| &it.kind) else {
+        return false;
+    };
+    (arguments.iter()).any(|(name, _)| !matches!(name.kind, EdnValue::Word("value")))
+}
+
 /// Returns the events of a row, and adds the names of its unknown fields to `ignored`. Those that only repeat the
 /// outcome are left out.
 pub(super) fn events<'t>(

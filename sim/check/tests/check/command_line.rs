@@ -143,3 +143,69 @@ fn report_of_etcds_robustness_suite_is_recognised() {
         );
     }
 }
+
+#[test]
+fn folder_is_searched_for_histories_by_their_contents() {
+    let stale = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read nil\n";
+    for name in ["h.TXT", "h.txt.1", "h.out", "h"] {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(name), stale).unwrap();
+        fs::write(folder.path().join("plan.toml"), "# A comment.\n").unwrap();
+        assert_output(folder.path(), "check .", 1, "1 history: 1 violation");
+    }
+}
+
+#[test]
+fn verdict_does_not_rest_on_lines_that_contradict_their_times() {
+    let call = |process, f, value, [start, end]: [u32; 2]| {
+        let event = |kind, time| {
+            format!("{{:process {process} :type :{kind} :f :{f} :value {value} :time {time}}}\n")
+        };
+        event("invoke", start) + &event("ok", end)
+    };
+    let write = |value, times| call(0, "write", value, times);
+    let read = |value, times| call(1, "read", value, times);
+    let refusal = "sort the events by their times";
+    let first = write(1, [100, 200]);
+    let rows = [
+        // The read is stale by the times, or early by the lines.
+        (read(1, [500, 600]) + &write(2, [300, 400]), 2, refusal),
+        (read(2, [400, 500]) + &write(2, [300, 600]), 2, refusal),
+        (write(2, [500, 600]) + &write(3, [300, 400]), 2, refusal),
+        // Both orders give the same verdict.
+        (read(1, [400, 500]) + &write(2, [300, 600]), 0, "ok"),
+        // A small inversion is Jepsen's own.
+        (write(2, [300, 402]) + &read(1, [400, 500]), 1, "violation"),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    for (later, code, expected) in rows {
+        fs::write(folder.path().join("h"), first.clone() + &later).unwrap();
+        assert_output(folder.path(), "check h", code, expected);
+    }
+}
+
+#[test]
+fn register_with_one_line_for_each_call_is_told_to_use_two_events() {
+    let folder = tempfile::tempdir().unwrap();
+    let row = r#"{"process": 0, "f": "write", "value": 1, "start": 1.0, "end": 1.1}"#;
+    fs::write(folder.path().join("h"), row).unwrap();
+    assert_output(
+        folder.path(),
+        "check h",
+        2,
+        "the other models need two events",
+    );
+}
+
+#[test]
+fn initial_value_is_suggested_only_before_the_first_write() {
+    let read = "0 :invoke :read nil\n0 :ok :read \"4\"\n";
+    for (earlier, is_suggested) in [("", true), ("0 :invoke :write 4\n0 :ok :write 4\n", false)] {
+        let lines = crate::verdict(&format!("{earlier}{read}"), None).explanation;
+        let hint = lines.iter().find(|it| it.contains("--initial-value"));
+        assert_eq!(
+            hint.map(|it| it.contains("saw \"4\",")),
+            is_suggested.then_some(true)
+        );
+    }
+}

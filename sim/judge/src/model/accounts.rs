@@ -61,6 +61,25 @@ impl Default for AuthAccounts {
 }
 
 impl AuthAccounts {
+    /// Returns a state in which only the user `name` exists and holds `roles`, and each role has its `grants`.
+    pub(crate) fn of_user<'r>(
+        name: &str,
+        roles: impl Iterator<Item = &'r str>,
+        grants: impl Iterator<Item = (&'r str, Grant)>,
+    ) -> AuthAccounts {
+        let mut accounts = AuthAccounts::default();
+        let user = UserAccount {
+            password: Text::default(),
+            roles: roles.map(Into::into).collect(),
+            password_revision: 0,
+        };
+        accounts.users.insert(name.into(), Arc::new(user));
+        for (role, grant) in grants {
+            Arc::make_mut(accounts.roles.entry(role.into()).or_default()).push(grant);
+        }
+        accounts
+    }
+
     pub(crate) fn is_enabled(&self) -> bool {
         self.enabled
     }

@@ -5,7 +5,7 @@
 use super::accounts::AuthAccounts;
 use super::refusal::Refusal;
 use super::span::KeyRange;
-use super::{Caller, ReferenceModel};
+use super::{Caller, IssuedToken, ReferenceModel};
 use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op};
 
@@ -35,17 +35,20 @@ impl ReferenceModel {
         }
         // A call that uses a lease also touches the keys attached to that lease.
         let expanded = &*self.keys.with_leased_keys(op);
-        let is_stale = matches!(caller, Caller::Bearer { .. })
-            && token
-                .claim
-                .is_some_and(|claim| claim < self.accounts.revision());
-        if is_stale && self.needs_current_revision(&token.user, op, expanded) {
+        if matches!(caller, Caller::Bearer { .. }) && self.is_outdated(token, op) {
             Err(Refusal::OldRevision)
         } else if self.accounts.may(&token.user, expanded) {
             Ok(())
         } else {
             Err(Refusal::PermissionDenied)
         }
+    }
+
+    /// Whether `token` is a JWT whose auth revision is too old for `op`.
+    pub(crate) fn is_outdated(&self, token: &IssuedToken, op: &Op) -> bool {
+        let is_stale = |claim| claim < self.accounts.revision();
+        token.claim.is_some_and(is_stale)
+            && self.needs_current_revision(&token.user, op, &self.keys.with_leased_keys(op))
     }
 
     /// Whether `op` must be rejected if the caller's JWT claims an outdated auth revision.

@@ -1,9 +1,9 @@
 //! Interprets the outcome of a call: its error, and the interval in which it can have taken effect.
 
 use crate::model::Refusal;
-use crate::record::calls::{Call, NEVER};
+use crate::record::calls::{Call, NEVER, notes::V2_NO_VALUE};
 use crate::record::words;
-use crate::record::{Outcome, Reply};
+use crate::record::{Op, Outcome, Reply};
 
 /// etcd's error for a peer URL that is added twice within one second, because it derives the ID from the URL and the time.
 const MEMBER_ID_EXISTS: &str = "etcdserver: member ID already exist";
@@ -28,6 +28,53 @@ impl<'h> Call<'h> {
     /// Returns whether the call was rejected with an error that rules out any effect.
     pub fn is_refused(&self) -> bool {
         matches!(self.outcome, Some(Outcome::Refused { .. }))
+    }
+
+    /// Whether the call got no decision: its outcome is unknown, or its member was unavailable.
+    pub fn is_lost(&self) -> bool {
+        match self.outcome {
+            Some(Outcome::Ok(_)) => false,
+            Some(Outcome::Refused { code, message }) => {
+                code == "Unavailable" || message.starts_with("not sent: ")
+            }
+            _ => self.error().is_none() && self.denial().is_none(),
+        }
+    }
+
+    /// Returns the error about the caller's credential or permission with which the call was refused or its stream ended.
+    pub fn denial(&self) -> Option<Refusal> {
+        use Refusal::{
+            AuthFailed, InvalidToken, OldRevision, PermissionDenied, UserEmpty, UserNotFound,
+        };
+        let (code, message) = match self.outcome? {
+            Outcome::Ok(reply) => {
+                let cancelled = reply.watched.as_ref().and_then(|it| it.ended.as_ref());
+                ("", cancelled.or(reply.stream_error.as_ref())?.as_str())
+            }
+            Outcome::Refused { code, message } | Outcome::Unknown { code, message } => {
+                (code.as_str(), message.as_str())
+            }
+        };
+        // Unless the request names a user, the missing one is the caller.
+        let names_user = matches!(
+            self.op,
+            Op::UserAdd { .. }
+                | Op::UserGet { .. }
+                | Op::UserDelete { .. }
+                | Op::ChangePassword { .. }
+                | Op::GrantRole { .. }
+                | Op::RevokeRole { .. }
+        );
+        match Refusal::from_message(message) {
+            Some(UserNotFound) if names_user => None,
+            Some(it @ (AuthFailed | InvalidToken | OldRevision | UserEmpty | UserNotFound)) => {
+                Some(it)
+            }
+            Some(PermissionDenied) => Some(PermissionDenied),
+            // Some of etcd's services send its internal error, and a member ends a v2 watch without giving a reason.
+            _ if message == "auth: user not found" => Some(UserNotFound),
+            _ => (code == "PermissionDenied" || message == V2_NO_VALUE).then_some(PermissionDenied),
+        }
     }
 
     /// Returns the error that the call got, or `None` if it got no error that the checker's model knows.

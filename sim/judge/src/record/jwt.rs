@@ -31,4 +31,8 @@ impl IssuedJwt {
     /// Value of [`IssuedJwt::revision`] for a token from an identity provider, which claims no auth revision. Such a
     /// token is valid whenever its user exists.
     pub const NO_REVISION: u64 = u64::MAX;
+
+    pub(crate) fn is_from_provider(&self) -> bool {
+        self.revision == Self::NO_REVISION
+    }
 }

@@ -1,7 +1,7 @@
 //! Properties of operations that several checks need: their kind, the parts of a transaction, and the keys that they
 //! access.
 
-use crate::record::{GrantKind, Op, Reply, WatchRequest};
+use crate::record::{GrantKind, Op, Reply, V2Ask, WatchRequest};
 use std::iter;
 
 /// A key range that a key-value call or a watch names.
@@ -21,12 +21,6 @@ pub(crate) fn key_accesses(op: &Op) -> Vec<KeyAccess<'_>> {
     let mut accesses = Vec::new();
     collect_accesses(op, 0, &mut accesses);
     accesses
-}
-
-/// Returns the key, the range end and the permission of each key access of `op`.
-pub fn needed_access(op: &Op) -> Vec<(&str, &str, GrantKind)> {
-    let accesses = key_accesses(op).into_iter();
-    Vec::from_iter(accesses.map(|it| (it.key, it.range_end, it.kind)))
 }
 
 fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'o>>) {
@@ -125,6 +119,47 @@ pub fn is_auth_change(op: &Op) -> bool {
             | Op::GrantPermission { .. }
             | Op::RevokePermission { .. }
     )
+}
+
+/// What a request does to the access of callers, if it succeeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccessEffect {
+    None,
+    Grants,
+    /// It grants, and takes away what it replaces, if there is anything: a wider permission, or a v2 user's password.
+    Replaces,
+    Removes,
+}
+
+/// Returns the effect of `op`, in the v3 API or the v2 API.
+pub fn access_effect(op: &Op) -> AccessEffect {
+    match op {
+        Op::V2 { ask, .. } => v2_access_effect(ask),
+        _ if !is_auth_change(op) => AccessEffect::None,
+        Op::AuthDisable {} | Op::UserAdd { .. } | Op::GrantRole { .. } | Op::RoleAdd { .. } => {
+            AccessEffect::Grants
+        }
+        Op::GrantPermission { .. } => AccessEffect::Replaces,
+        _ => AccessEffect::Removes,
+    }
+}
+
+fn v2_access_effect(ask: &V2Ask) -> AccessEffect {
+    match ask {
+        _ if ask.is_read() => AccessEffect::None,
+        V2Ask::Put { .. } | V2Ask::Delete { .. } => AccessEffect::None,
+        V2Ask::Disable {} | V2Ask::Grant { .. } | V2Ask::Role { .. } | V2Ask::Allow { .. } => {
+            AccessEffect::Grants
+        }
+        V2Ask::UserUpdate { revoke, .. } if revoke.is_empty() => AccessEffect::Grants,
+        V2Ask::RoleUpdate {
+            revoke_read,
+            revoke_write,
+            ..
+        } if revoke_read.is_empty() && revoke_write.is_empty() => AccessEffect::Grants,
+        V2Ask::User { .. } => AccessEffect::Replaces,
+        _ => AccessEffect::Removes,
+    }
 }
 
 /// Whether `op` adds, promotes, updates or removes a member.

@@ -18,9 +18,11 @@ use std::collections::BTreeSet;
 type Words = BTreeSet<String>;
 
 /// The words that no generated plan has, each for a reason.
-const NEVER_DRAWN: [&str; 3] = [
+const NEVER_DRAWN: [&str; 4] = [
     // The checker decides which outcome is right.
     "step.expect",
+    // A generated plan need not test its removals.
+    "step.ends_no_access",
     // A share of all sites covers the named ones.
     "stall.site",
     // The client fills it in. A `resign` with a wrong one is drawn.

@@ -68,7 +68,7 @@ impl Plan {
 
 impl PlanStep {
     /// Replaces the step's call by a plain read, which keeps its label, its waits and its pause.
-    pub fn replace_by_read(&mut self) {
+    fn replace_by_read(&mut self) {
         (self.when.issue, self.when.resume) = (None, false);
         (self.when.at_revision, self.when.unread_ms) = (None, None);
         self.op = Op::get("a", "", 0);

@@ -1,7 +1,7 @@
 //! The two steps of a plan's `[race]`, and the orders of their events that are possible.
 
 use super::{ClientSpec, Plan, PlanStep, RaceEvent, RaceOrder};
-use gatehouse_judge::operations::{self, is_auth_change};
+use gatehouse_judge::operations::{self, AccessEffect, access_effect};
 use gatehouse_judge::record::{CallStage, Op};
 use std::collections::BTreeSet;
 
@@ -96,7 +96,8 @@ impl Plan {
             let op = &it.step.op;
             let is_awaited = self.dependency(other, it) == Dependency::Return;
             let is_login = matches!(op, Op::Login { .. });
-            (is_auth_change(op), is_login, !is_read(op), is_awaited)
+            let is_change = access_effect(op) != AccessEffect::None;
+            (is_change, is_login, !is_read(op), is_awaited)
         };
         let (call, change) = match rank(from, until) > rank(until, from) {
             true => (until, from),

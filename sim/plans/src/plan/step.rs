@@ -65,6 +65,10 @@ pub struct StepOptions {
     /// example after a timeout, the expectation counts as met.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<ExpectedOutcome>,
+    /// Whether this change is meant to end no access that the plan uses, as in a test of bystanders or a clean-up.
+    /// Otherwise some refusal must depend on it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ends_no_access: bool,
     /// Describes a JWT that the client signs itself, instead of logging in. This field is allowed only on an
     /// `auth-status` step. The client takes the auth revision from that step's response, puts it into the JWT, and
     /// sends the JWT with later steps.
@@ -136,7 +140,7 @@ pub enum TokenForgery {
 }
 
 /// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
-const OPTION_FIELDS: [&str; 20] = [
+const OPTION_FIELDS: [&str; 21] = [
     "after_ms",
     "label",
     "wait_for",
@@ -148,6 +152,7 @@ const OPTION_FIELDS: [&str; 20] = [
     "repeat",
     "timeout_ms",
     "expect",
+    "ends_no_access",
     "issue",
     "in_flight",
     "concurrent",
@@ -349,6 +354,7 @@ mod tests {
             repeat: Some(2),
             timeout_ms: Some(3),
             expect: Some(ExpectedOutcome::Denied),
+            ends_no_access: true,
             issue: Some(ExternalJwt {
                 user: "alice".into(),
                 ttl_s: 4,

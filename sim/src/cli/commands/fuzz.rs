@@ -1,7 +1,7 @@
 //! The `fuzz` command: generates a random test plan from each seed and runs it.
 
 use super::baseline::BaselineComparison;
-use super::campaign::{Campaign, SessionRecord, print_page_path};
+use super::campaign::{Campaign, print_page_path};
 use super::reporter::RunReporter;
 use super::result_handler::FuzzResultHandler;
 use super::run::print_verdict;
@@ -12,8 +12,11 @@ use crate::cli::etcd;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::bug_suffix;
-use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult};
+use crate::cli::results_file::{
+    RESULTS_SUFFIX, ResultsFile, SearchEnd, SearchEvent, SearchRequest,
+};
 use crate::cli::seed_args::{SEEDS_MAX, SeedSequence};
+use crate::cli::stored_result::StoredRunResult;
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -35,14 +38,6 @@ impl FuzzArgs {
         Ok(SeedSequence::of(&self.all_seeds(), self.shard))
     }
 
-    /// Writes the session file, if the command stores results without a planted bug.
-    fn record(&self, args: &ValidatedArgs, finished_runs: Option<usize>) -> std::io::Result<()> {
-        if args.backwards || !args.bugs.is_empty() {
-            return Ok(());
-        }
-        SessionRecord::new(self.all_seeds(), finished_runs).write(&self.results_path(args))
-    }
-
     fn results_path(&self, args: &ValidatedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
@@ -62,7 +57,7 @@ impl FuzzArgs {
         seeds: SeedSequence,
         args: &ValidatedArgs,
         report: &mut RunReporter<'_, W>,
-    ) -> Result<(Option<FuzzResultsFile>, Vec<StoredRunResult>), CommandError> {
+    ) -> Result<(Option<ResultsFile>, Vec<StoredRunResult>), CommandError> {
         if (!args.bugs.is_empty() || args.backwards) && self.resume {
             let problem = "--resume cannot be used with --bug";
             return Err(CommandError::Usage(problem.to_owned()));
@@ -72,7 +67,7 @@ impl FuzzArgs {
         }
         let path = self.results_path(args);
         if !self.resume {
-            let (file, backup) = match FuzzResultsFile::create(&path) {
+            let (file, backup) = match ResultsFile::create(&path) {
                 // With a planted bug, the results only feed the summary, so several commands may share the directory.
                 Err(_) if !args.bugs.is_empty() => return Ok((None, Vec::new())),
                 created => created?,
@@ -86,7 +81,8 @@ impl FuzzArgs {
             }
             return Ok((Some(file), Vec::new()));
         }
-        let (file, mut runs) = FuzzResultsFile::resume(&path)?;
+        let (file, earlier) = ResultsFile::resume(&path)?;
+        let mut runs = earlier.runs;
         // The user may request fewer seeds than the earlier session ran.
         runs.truncate(seeds.count);
         if let Some(other) = runs.iter().find(|run| run.commit() != COMMIT) {
@@ -138,8 +134,11 @@ pub(crate) fn execute(
     let total = seeds.count.saturating_mul(bugs.len());
     let mut report = RunReporter::new(args, total, session.minutes, out)?;
     report.expects_full_coverage = true;
-    let (results, recorded) = session.open_results(seeds, args, &mut report)?;
-    session.record(args, None)?;
+    let (mut results, recorded) = session.open_results(seeds, args, &mut report)?;
+    if let Some(file) = &mut results {
+        let request = SearchRequest::new(session.all_seeds(), !args.bugs.is_empty());
+        file.add_event(&SearchEvent::Asked(request))?;
+    }
     let (has_results, done) = (results.is_some(), recorded.len());
     recorded
         .iter()
@@ -181,8 +180,7 @@ pub(crate) fn execute(
     });
     handled?;
     let is_finished = runs == total || is_decided || is_timed_out();
-    session.record(args, is_finished.then_some(runs))?;
-    report.is_interrupted = runs < total && interrupt.is_set();
+    end_search(handler.results, is_finished.then_some(runs), &mut report)?;
     let outcome = comparison.map(|it| it.finish(&mut report));
     let (made, failed) = (report.count_runs(runs), report.table.failed);
     let totals = format!("{made}, {failed} not ok");
@@ -196,6 +194,20 @@ pub(crate) fn execute(
     let resumable = last.filter(|_| interrupt.is_set() && has_results && args.bugs.is_empty());
     explain_resume(&recorded, resumable);
     print_verdict(exit, !args.bugs.is_empty(), &totals, args, out)
+}
+
+/// Records that the search has reached its last seed or its time limit after `finished_runs`, or else was interrupted.
+fn end_search(
+    results: Option<ResultsFile>,
+    finished_runs: Option<usize>,
+    report: &mut RunReporter<'_, impl Write>,
+) -> std::io::Result<()> {
+    report.is_interrupted = finished_runs.is_none();
+    let end = SearchEvent::Ended(SearchEnd {
+        finished_runs,
+        undecided: None,
+    });
+    results.map_or(Ok(()), |mut file| file.add_event(&end))
 }
 
 /// Says what a resumed search has left out, and how to resume one that has stopped after the seed `last`.

@@ -132,7 +132,7 @@ pub(crate) fn resolve(
     let name: SimulationRunId = header.run_name().parse().map_err(|it: String| usage(&it))?;
     let hash = header.plan_hash.as_deref();
     if hash.is_none() || find_plan_with_hash(&file, &header, hash).is_none() {
-        args.doubt = Some(format!(
+        args.plan_mismatch = Some(format!(
             "{}; name a plan file and --seed instead",
             unverified_plan(&file)
         ));

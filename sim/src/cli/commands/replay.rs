@@ -10,7 +10,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::member_states;
 use crate::cli::report_directory::keep_plan;
 use gatehouse_judge::verdict::Verdict;
-use gatehouse_sim::run::{Evidence, run};
+use gatehouse_sim::run::{Goal, test};
 use std::io::Write;
 use std::time::Duration;
 
@@ -43,13 +43,9 @@ pub(crate) fn execute(
     for bug in bugs {
         let mut spec = selected.spec(&args, bug);
         spec.options.inspect_at = until;
-        let (mut run, mut evidence) = (
-            run(&spec.plan, spec.seed, &spec.options),
-            Evidence::default(),
-        );
-        evidence.add_doubt(args.doubt.clone());
-        evidence.check_run(&spec, &mut run);
-        evidence.conclude(&spec, &mut run, || selected.own_seeds());
+        let mut run = test(&spec, &selected.own_seeds());
+        let mismatch = args.plan_mismatch.as_deref();
+        run.set_undecided(Goal::verdict(mismatch.map(|it| (Goal::RequestedRuns, it))));
         name = selected.name(&run.name());
         let history = report.add_run(&run, &name)?;
         if let Some(history) = history {

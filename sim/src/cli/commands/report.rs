@@ -1,15 +1,18 @@
 //! The `report` command. For a history file, it writes an HTML page. For a directory, it summarises the fuzz results and
 //! the other histories in it, and writes a page for each kind of failure and for each of those histories.
 
-use super::campaign::{Campaign, StoredFailure, files_with_suffix, print_page_path};
+use super::campaign::{
+    Campaign, StoredFailure, files_with_suffix, print_page_path, result_folders,
+};
 use super::history_page::{StoredRun, write_page};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::{JepsenOptions, OutputFormat};
 use crate::cli::output::{ResultsTable, json_line, print_wrapped};
 use crate::cli::progress::print_stderr;
-use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
+use crate::cli::results_file::RESULTS_SUFFIX;
 use crate::cli::run_log;
+use crate::cli::stored_result::StoredRunResult;
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
 use gatehouse_check::report::report_jepsen;
 use gatehouse_judge::abbreviate::abbreviated;
@@ -21,7 +24,6 @@ use gatehouse_judge::{Diagnosis, Effort, judge, verdict_of};
 use gatehouse_sim::report;
 use serde::Serialize;
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -110,28 +112,26 @@ fn report_history(
 /// Writes the pages of the histories in `directory`, and adds the runs that `campaign` lacks. Beside the results of a
 /// search without a planted bug, it leaves out that search's histories, of which there may be thousands.
 fn add_histories(
-    (directory, jepsen): (&Path, &JepsenOptions),
+    (directory, folders): (&Path, &[PathBuf]),
+    jepsen: &JepsenOptions,
     campaign: &mut Campaign,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
-    let has_search = campaign.clean_runs().next().is_some();
+    let own = || campaign.runs.iter().filter(|run| run.folder == directory);
+    let has_search = own().any(|run| run.bug.is_none());
     let has_search_passed = campaign.status().exit_status() == ExitStatus::Success;
-    let known = campaign.runs.iter().filter_map(|it| it.history_name());
-    let known = BTreeSet::from_iter(known.map(OsStr::to_owned));
-    let passed = campaign
-        .clean_runs()
-        .filter(|run| run.verdict == VerdictKind::Ok);
-    let passed = passed.filter_map(|it| it.history_name());
-    let passed = BTreeSet::from_iter(passed.map(OsStr::to_owned));
-    let (files, has_own_files) = history_files(directory)?;
-    let mut latest = run_log::read(directory)?;
+    let known = BTreeSet::from_iter(own().filter_map(|run| run.history.clone()));
+    let passed = own().filter(|run| run.bug.is_none() && run.verdict == VerdictKind::Ok);
+    let passed = BTreeSet::from_iter(passed.filter_map(|run| run.history.clone()));
+    let (files, has_own_files) = history_files(directory, folders)?;
+    let mut latest = read_log(directory)?;
     for file in files {
         let name = file.file_name().unwrap_or_default();
         // The failing run of an edited plan may have replaced the history of a run that passed.
         let has_failed = |history| verdict_of(&history).kind != VerdictKind::Ok;
-        let is_replaced = passed.contains(name) && load_history(&file).is_ok_and(has_failed);
-        let is_known = known.contains(name) && !is_replaced;
+        let is_replaced = passed.contains(&file) && load_history(&file).is_ok_and(has_failed);
+        let is_known = known.contains(&file) && !is_replaced;
         if name.to_string_lossy().ends_with(RESULTS_SUFFIX) || has_search && is_known {
             continue;
         }
@@ -198,6 +198,16 @@ fn add_histories(
     Ok(())
 }
 
+fn read_log(directory: &Path) -> std::io::Result<run_log::LatestRuns> {
+    let latest = run_log::read(directory)?;
+    for (failed, later) in &latest.replaced_elsewhere {
+        print_stderr(&format!(
+            "a run of {later} has replaced the failure of {failed}"
+        ));
+    }
+    Ok(latest)
+}
+
 /// Whether `history` has a failure without a planted bug, and `campaign` has no result of its run.
 fn is_unnoticed(history: &History, campaign: &Campaign) -> bool {
     let header = &history.header;
@@ -207,16 +217,20 @@ fn is_unnoticed(history: &History, campaign: &Campaign) -> bool {
     !is_listed && header.bug.is_none() && verdict_of(history).is_failure()
 }
 
-/// Returns the files that may be histories, and whether `directory` itself has `.jsonl` files.
-fn history_files(directory: &Path) -> std::io::Result<(Vec<PathBuf>, bool)> {
+/// Returns the files that may be histories, and whether `directory` itself has `.jsonl` files. The files of the other result
+/// `folders` are left out.
+fn history_files(directory: &Path, folders: &[PathBuf]) -> std::io::Result<(Vec<PathBuf>, bool)> {
     let mut files = files_with_suffix(directory, ".jsonl")?;
     let has_own_files = !files.is_empty();
-    // Subdirectories of a report directory belong to other commands, such as the canaries of the nightly run.
-    let others = find_histories(&[directory.to_owned()])
-        .unwrap_or_default()
-        .into_iter();
-    files
-        .extend(others.filter(|file| !has_own_files || file.extension() != Some("jsonl".as_ref())));
+    let owner = |file: &Path| folders.iter().rfind(|it| file.starts_with(it));
+    let others = find_histories(&[directory.to_owned()]).unwrap_or_default();
+    files.extend(others.into_iter().filter(|file| {
+        // A folder with a run log that is none of `folders` has the canaries of the nightly run.
+        let has_log = file.with_file_name(run_log::FILE).is_file();
+        let is_listed = file.parent() == Some(directory) || has_log;
+        owner(file).is_some_and(|it| it == directory)
+            && !(is_listed && file.extension() == Some("jsonl".as_ref()))
+    }));
     Ok((files, has_own_files))
 }
 
@@ -239,7 +253,7 @@ fn report_failures(
             file,
             history,
             checked,
-        }) = campaign.first_stored(&group)?
+        }) = Campaign::first_stored(&group)?
         {
             report_history(&file, &history, &checked, args, out)?;
         }
@@ -259,7 +273,10 @@ fn summarise_directory(
     if has_clean_results {
         report_failures(&campaign, args, out)?;
     }
-    add_histories((directory, jepsen), &mut campaign, args, out)?;
+    let folders = result_folders(directory)?;
+    for folder in &folders {
+        add_histories((folder, &folders), jepsen, &mut campaign, args, out)?;
+    }
     if campaign.runs.is_empty() && campaign.gaps().is_empty() {
         let problem = "the directory contains neither `fuzz` results nor history files";
         return Err(CommandError::Usage(format!(
@@ -283,6 +300,14 @@ fn summarise_directory(
             writeln!(out, "{sentence}")?;
         }
         gaps.iter().try_for_each(|gap| writeln!(out, "{gap}"))?;
+        if campaign
+            .clean_runs()
+            .any(|run| run.verdict != VerdictKind::Ok)
+        {
+            let remedy = "a failure counts until its plan, at the same path in any checkout, passes with its seed; to start \
+                          afresh, delete this directory";
+            print_wrapped(out, remedy)?;
+        }
         if !missed.is_empty() {
             writeln!(
                 out,

@@ -43,7 +43,7 @@ pub(crate) struct RunReporter<'r, W: Write> {
     pub(super) notes: PlanNotes,
     /// Whether the batch has all scenarios, whose notes may be too many to list.
     pub(super) is_overview: bool,
-    /// Whether the batch was stopped before its end, so that a planted bug may still have been found.
+    /// Whether the batch was stopped before its end.
     pub(super) is_interrupted: bool,
     /// Whether this batch of runs is expected to reach all of the following:
     ///
@@ -244,7 +244,10 @@ impl<'r, W: Write> RunReporter<'r, W> {
                 writeln!(self.out, "commit: {commit}")?;
             }
         }
-        let exit = self.exit.worse(self.status.exit_status());
+        let mut exit = self.exit.worse(self.status.exit_status());
+        if self.is_interrupted && self.found_bugs.is_empty() {
+            exit = exit.worse(ExitStatus::Undecided);
+        }
         let missed = self.found_bugs.iter().filter(|(_, is_found)| !**is_found);
         let missed: Vec<&str> = missed.map(|(slug, _)| *slug).collect();
         if missed.is_empty() {

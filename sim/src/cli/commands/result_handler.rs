@@ -10,7 +10,7 @@ use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::report_directory::write_plan;
-use crate::cli::results_file::FuzzResultsFile;
+use crate::cli::results_file::ResultsFile;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
@@ -28,7 +28,7 @@ const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
 pub(super) struct FuzzResultHandler<'s> {
     session: &'s FuzzArgs,
     args: &'s ValidatedArgs,
-    results: Option<FuzzResultsFile>,
+    pub(super) results: Option<ResultsFile>,
     /// Returns whether fuzzing should stop. The minimiser also polls this function, so that fuzzing can stop promptly
     /// even while a failing plan is being minimised.
     should_stop: &'s dyn Fn() -> bool,
@@ -41,7 +41,7 @@ impl<'s> FuzzResultHandler<'s> {
     pub(super) fn new(
         session: &'s FuzzArgs,
         args: &'s ValidatedArgs,
-        results: Option<FuzzResultsFile>,
+        results: Option<ResultsFile>,
         should_stop: &'s dyn Fn() -> bool,
     ) -> FuzzResultHandler<'s> {
         FuzzResultHandler {
@@ -180,13 +180,13 @@ mod tests {
         assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
         run.verdict.kind = VerdictKind::Violation;
         let results = directory.path().join("runs.jsonl");
-        let (file, _) = FuzzResultsFile::create(&results).unwrap();
+        let (file, _) = ResultsFile::create(&results).unwrap();
         let mut out = Vec::new();
         let mut report = RunReporter::new(&checked, 1, None, &mut out).unwrap();
         let mut handler = FuzzResultHandler::new(&session, &checked, Some(file), &|| true);
         handler.handle(&mut report, &run).unwrap();
         assert_eq!(report.finish().unwrap(), ExitStatus::Nondeterminism);
-        let recorded = FuzzResultsFile::read(&results).unwrap();
+        let recorded = ResultsFile::read(&results).unwrap().runs;
         assert_eq!(recorded[0].verdict, VerdictKind::Violation);
         let plan_file = directory.path().join("fuzz-disk-1.toml");
         assert_eq!(gatehouse_sim::plan::read(&plan_file).unwrap(), *plan);

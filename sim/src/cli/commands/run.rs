@@ -2,6 +2,7 @@
 
 use super::baseline::BaselineComparison;
 use super::reporter::RunReporter;
+use super::search_record::{SearchRecord, hashed_name};
 use super::selection::{load, own_seeds, renamed_if_edited};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
@@ -15,7 +16,7 @@ use gatehouse_plans::plural::counted;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::quoting::quoted;
-use gatehouse_sim::run::{Evidence, FinishedRun, RunOptions, RunSpec, run_each};
+use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, test_each};
 use gatehouse_sim::run_name;
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -123,6 +124,12 @@ impl<'w> Work<'w> {
         };
         (&scenario.file, spec, is_last)
     }
+
+    /// Returns the seeds that the scenario's file lists, if the run with `number` is the last of its series.
+    fn own_seeds(&self, number: usize) -> Option<Vec<u64>> {
+        let (file, _, is_last) = self.get(number);
+        is_last.then(|| own_seeds(file))
+    }
 }
 
 /// Loads and runs the scenarios in `files`, or all scenarios if `files` is empty.
@@ -133,13 +140,9 @@ pub(crate) fn execute(
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let mut scenarios = scenarios(files, args)?;
-    let rank = |it: &Scenario| {
-        RACES
-            .iter()
-            .position(|race| *race == it.plan.name && files.is_empty())
-    };
-    scenarios.sort_by_key(|it| rank(it).unwrap_or(RACES.len()));
-    let races = scenarios.iter().filter(|it| rank(it).is_some());
+    if files.is_empty() {
+        scenarios.sort_by_key(|it| race_rank(it).unwrap_or(RACES.len()));
+    }
     // A given file may have the name of a scenario, but another plan.
     let may_be_edited = !files.is_empty();
     let plans = (args.bug_runs().into_iter()).flat_map(|bug| {
@@ -152,47 +155,45 @@ pub(crate) fn execute(
     // A single scenario is not expected to reach every coverage point.
     report.expects_full_coverage = scenarios.len() > 1;
     report.is_overview = !may_be_edited;
-    report.table.captions = races
-        .map(|it| (it.plan.name.clone(), it.plan.why.clone()))
-        .collect();
-    report.table.folders = (scenarios.iter())
-        .filter(|it| report.is_overview && rank(it).is_none())
-        .filter_map(|it| Some((it.plan.name.clone(), scenarios::topic_of(&it.plan.name)?)))
-        .collect();
-    let (interrupt, mut evidence) = (InterruptFlag::install()?, Evidence::default());
+    arrange_table(&mut report, &scenarios);
+    let name = hashed_name("run", files.iter().map(PathBuf::as_path));
+    let record = SearchRecord::begin(&name, None, args, args.bug_name.as_deref(), None)?;
+    let interrupt = InterruptFlag::install()?;
     let (mut stored, mut runs, mut auth_decisions) = (Ok(()), 0, 0);
     let (spec_of, is_interrupted) = (|number: usize| work.get(number).1, || interrupt.is_set());
     let mut comparison = BaselineComparison::new(args, &spec_of, true, &is_interrupted);
     let mut is_decided = false;
-    run_each(work.count, spec_of, args.jobs, |mut run| {
-        let (file, spec, is_last) = work.get(runs);
-        runs += 1;
-        evidence.check_run(&spec, &mut run);
-        if is_last {
-            std::mem::take(&mut evidence).conclude(&spec, &mut run, || own_seeds(file));
-        }
-        if may_be_edited && let Some(comparison) = &mut comparison {
-            comparison.require_whole_plan(&spec.plan, &run);
-        }
-        auth_decisions += run.auth_decisions();
-        stored = add_run(&mut report, &run, (file, &spec.plan), may_be_edited);
-        if let (Ok(()), Some(comparison)) = (&stored, &mut comparison) {
-            stored = comparison.add(&run, &mut report);
-            is_decided = comparison.is_decided();
-        }
-        match stored.is_err() || is_decided || interrupt.is_set() {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    });
+    test_each(
+        work.count,
+        spec_of,
+        |it| work.own_seeds(it),
+        args.jobs,
+        |run| {
+            let (file, spec, _) = work.get(runs);
+            runs += 1;
+            if may_be_edited && let Some(comparison) = &mut comparison {
+                comparison.require_whole_plan(&spec.plan, &run);
+            }
+            auth_decisions += run.auth_decisions();
+            stored = add_run(&mut report, &run, (file, &spec.plan), may_be_edited);
+            if let (Ok(()), Some(comparison)) = (&stored, &mut comparison) {
+                stored = comparison.add(&run, &mut report);
+                is_decided = comparison.is_decided();
+            }
+            match stored.is_err() || is_decided || interrupt.is_set() {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        },
+    );
     stored?;
     let mut least_exit = ExitStatus::Success;
-    if runs < work.count && !is_decided {
+    let interruption = (runs < work.count && !is_decided)
+        .then(|| format!("interrupted after {runs} of {} runs", work.count));
+    record.finish(interruption.as_ref())?;
+    if let Some(sentence) = &interruption {
         (least_exit, report.is_interrupted) = (ExitStatus::Undecided, true);
-        report.warn(
-            &format!("interrupted after {runs} of {} runs", work.count),
-            least_exit,
-        );
+        report.warn(sentence, least_exit);
     }
     if let Some(comparison) = comparison {
         let mut outcome = comparison.finish(&mut report)?;
@@ -214,6 +215,22 @@ pub(crate) fn execute(
         suggest_demo(args, out)?;
     }
     print_verdict(exit, has_bug, &totals, args, out)
+}
+
+fn race_rank(scenario: &Scenario) -> Option<usize> {
+    RACES.iter().position(|race| *race == scenario.plan.name)
+}
+
+/// In an overview, gives each race a row with a caption, and each folder one row.
+fn arrange_table(report: &mut RunReporter<'_, impl Write>, scenarios: &[Scenario]) {
+    for scenario in scenarios.iter().filter(|_| report.is_overview) {
+        let Plan { name, why, .. } = &*scenario.plan;
+        if race_rank(scenario).is_some() {
+            report.table.captions.insert(name.clone(), why.clone());
+        } else if let Some(folder) = scenarios::topic_of(name) {
+            report.table.folders.insert(name.clone(), folder);
+        }
+    }
 }
 
 fn add_run(

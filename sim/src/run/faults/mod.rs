@@ -7,8 +7,7 @@ pub(super) mod scheduled_crash;
 pub(super) mod stalls;
 
 use crate::run::context::RunContext;
-use crate::run::recorder::RunDiagnostics;
-use gatehouse_plans::plan::{Fault, Plan, RandomRange};
+use gatehouse_plans::plan::{Fault, RandomRange};
 use gatehouse_plans::rng::{Rng, RngPurpose};
 use injection::Injection;
 use std::sync::Arc;
@@ -43,7 +42,7 @@ pub(crate) fn start(context: &Arc<RunContext>, pending: &Sender<()>) -> Vec<Join
     (0..context.plan.faults.len()).map(spawn).collect()
 }
 
-fn kind_name(fault: &Fault) -> String {
+pub(super) fn kind_name(fault: &Fault) -> String {
     let fields = serde_json::to_value(&fault.kind).unwrap_or_default();
     fields["kind"].as_str().unwrap_or_default().to_owned()
 }
@@ -102,58 +101,6 @@ async fn run_fault(
     };
     injection.run().await;
     drop(pending);
-}
-
-/// A fault, stall or window of a plan that a run lacks.
-pub(super) struct MissedPart {
-    pub(super) name: String,
-    pub(super) reason: &'static str,
-    pub(super) advice: &'static str,
-}
-
-/// Lists the faults and stalls of `plan` that its run did not inject, the faults that had no effect, and the windows
-/// that it did not reach.
-pub(super) fn missed_parts(plan: &Plan, notes: &RunDiagnostics) -> Vec<MissedPart> {
-    let faults = plan.faults.iter().enumerate();
-    let names = faults.filter_map(|(position, fault)| {
-        let (reason, advice) = match notes.injected_faults.contains(&position) {
-            false => ("never happened", "let it begin while the clients run"),
-            true if notes.ineffective_faults.contains(&position) => (
-                "had no effect",
-                "make it longer or aim it at a member that is in use",
-            ),
-            true => return None,
-        };
-        let name = format!("fault {} ({})", position + 1, kind_name(fault));
-        Some(MissedPart {
-            name,
-            reason,
-            advice,
-        })
-    });
-    // A section that selects sites at random may select none.
-    let stalls = (0..plan.stalls.len()).filter(|section| {
-        let stall = &plan.stalls[*section];
-        // Sections can be equal once the lines are removed from their sites. Only the first of them stalls.
-        stall.share >= 1.0
-            && notes
-                .stalls
-                .iter()
-                .all(|it| plan.stalls[it.section] != *stall)
-    });
-    let stalls = stalls.map(|section| MissedPart {
-        name: format!("stall {}", section + 1),
-        reason: "never happened",
-        advice: "name a site that this release reaches",
-    });
-    let windows = plan.windows.iter().enumerate();
-    let windows = windows.filter(|(position, _)| !notes.reached_windows.contains(position));
-    let windows = windows.map(|(at, it)| MissedPart {
-        name: format!("window {} ({})", at + 1, it.name),
-        reason: "was never reached",
-        advice: "let a client's call pass it within half of limit_ms, raise its chance",
-    });
-    names.chain(stalls).chain(windows).collect()
 }
 
 fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {

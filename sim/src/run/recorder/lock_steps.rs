@@ -20,7 +20,7 @@ impl RecordedRun {
     ) {
         let origin = self
             .collector
-            .notes
+            .observations
             .call_ids
             .v3_number(call_id)
             .and_then(|call_id| self.lock_calls.get(&call_id).cloned());

@@ -17,6 +17,7 @@ mod members;
 mod messages;
 mod note_hooks;
 mod notes;
+mod observations;
 mod recovery;
 mod state_access;
 mod states;
@@ -27,7 +28,9 @@ mod votes;
 pub(crate) use members::peer_url;
 pub(crate) use messages::LinkOrMemberOutage;
 pub(crate) use note_hooks::DelaySubject;
-pub use notes::{CellAnswer, InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics};
+pub use notes::{InjectedDelay, MemberState, ObservedOrder, RunDiagnostics};
+pub(crate) use observations::Observations;
+pub use observations::Obstacle;
 pub(crate) use stop_reason::MemberStopReason;
 
 use activity::MemberActivity;
@@ -553,7 +556,7 @@ impl MemberEventRecorder {
                 });
             }
             ObservedEvent::Proposed { call, request_id } => {
-                if let Some(call) = record.collector.notes.call_ids.v3_number(call) {
+                if let Some(call) = record.collector.observations.call_ids.v3_number(call) {
                     record.push(HistoryEventKind::Proposed {
                         member,
                         call,
@@ -567,7 +570,7 @@ impl MemberEventRecorder {
                 op,
             } => record.record_lock_step(member, call, request_id, op),
             ObservedEvent::Served { call, index } => {
-                if let Some(call) = record.collector.notes.call_ids.number(call) {
+                if let Some(call) = record.collector.observations.call_ids.number(call) {
                     record.push(HistoryEventKind::Served {
                         member,
                         call,

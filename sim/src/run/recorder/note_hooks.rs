@@ -1,6 +1,7 @@
 //! The methods through which the simulator adds to `RunDiagnostics`, the diagnostic data of a run (see `notes.rs`).
 
-use super::notes::{InjectedDelay, Obstacle};
+use super::notes::InjectedDelay;
+use super::observations::Obstacle;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
 use crate::run::window::Window;
 use gatehouse::window::ServerDelayPoint;
@@ -72,13 +73,13 @@ impl HistoryRecorder {
     }
 
     pub(crate) fn note_obstacle(&self, obstacle: Obstacle) {
-        let notes = &mut self.record().collector.notes;
-        notes.obstacle.get_or_insert(obstacle);
+        let observed = &mut self.record().collector.observations;
+        observed.obstacle.get_or_insert(obstacle);
     }
 
     /// Notes why the plan's hold at `position` has not had its effect, or with `None` that it has.
     pub(crate) fn note_planned_hold(&self, position: usize, problem: Option<String>) {
-        let holds = &mut self.record().collector.notes.ineffective_holds;
+        let holds = &mut self.record().collector.observations.ineffective_holds;
         match problem {
             Some(problem) => holds.insert(position, problem),
             None => holds.remove(&position),
@@ -183,28 +184,37 @@ impl HistoryRecorder {
 
     /// Notes that the plan's fault at position `number` has happened.
     pub(crate) fn note_fault(&self, number: usize) {
-        self.record().collector.notes.injected_faults.insert(number);
+        let observed = &mut self.record().collector.observations;
+        observed
+            .injected_faults
+            .entry(number)
+            .or_insert_with(now_us);
     }
 
     pub(crate) fn note_window(&self, position: usize) {
         self.record()
             .collector
-            .notes
+            .observations
             .reached_windows
             .insert(position);
     }
 
     pub(crate) fn forget_reached_windows(&self) {
-        self.record().collector.notes.reached_windows.clear();
+        self.record().collector.observations.reached_windows.clear();
     }
 
     pub(crate) fn has_reached_window(&self) -> bool {
-        !self.record().collector.notes.reached_windows.is_empty()
+        !self
+            .record()
+            .collector
+            .observations
+            .reached_windows
+            .is_empty()
     }
 
     pub(crate) fn note_ineffective_fault(&self, number: usize) {
-        let notes = &mut self.record().collector.notes;
-        notes.ineffective_faults.insert(number);
+        let observed = &mut self.record().collector.observations;
+        observed.ineffective_faults.insert(number);
     }
 
     pub(crate) fn note_omitted(&self, part: String) {
@@ -213,18 +223,22 @@ impl HistoryRecorder {
 
     pub(crate) fn note_step(&self, step: FinishedStep) {
         let record = &mut *self.record();
-        record.collector.notes.steps.push((step, record.calls));
+        record
+            .collector
+            .observations
+            .steps
+            .push((step, record.calls));
     }
 
     /// Returns the number of the call that a member knows by the request ID `id`.
     pub(crate) fn call_number(&self, id: &str) -> Option<u64> {
-        self.record().collector.notes.call_ids.number(id)
+        self.record().collector.observations.call_ids.number(id)
     }
 
     pub(crate) fn note_kept_stream(&self, first: u64, position: u64, call: u64) {
         self.record()
             .collector
-            .notes
+            .observations
             .call_ids
             .add_kept(first, position, call);
     }

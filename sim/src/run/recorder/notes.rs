@@ -2,13 +2,11 @@
 //! the plan's `variation` that took effect, and the members' states at a chosen time. The commands that explain a run
 //! print this data.
 
-use super::call_ids::CallIds;
+use super::observations::{Observations, Obstacle};
 use gatehouse::state::State;
-use gatehouse_plans::environment::FinishedStep;
 
 use gatehouse_plans::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
 
-use crate::run::denial_evidence::DenialEvidence;
 use gatehouse_judge::black_box::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
@@ -37,26 +35,6 @@ pub struct RunDiagnostics {
     pub preemption_points: u64,
     /// The order of the two steps of `[race]`, if the history shows it.
     pub order: Option<ObservedOrder>,
-    /// The caller's answer, if the run proves a cell of the matrix.
-    pub cell_answer: Option<CellAnswer>,
-    /// The answer to each call of that cell, with the cell that is named after the call.
-    pub cell_answers: Vec<(gatehouse_plans::matrix::Cell, CellAnswer)>,
-    pub(crate) call_ids: CallIds,
-    /// The first reason why a condition of the run's order was given up.
-    pub(crate) obstacle: Option<Obstacle>,
-    /// The holds that were never reached or ran out, by their position in the plan, each with the reason.
-    pub(crate) ineffective_holds: BTreeMap<usize, String>,
-    /// The steps whose `expect` this run has not decided, each with a reason.
-    pub(crate) undecided: BTreeMap<String, String>,
-    /// The plan's goals that this run has not reached, each with a sentence for the user.
-    pub(crate) missed_goals: BTreeMap<String, String>,
-    pub(crate) denials: DenialEvidence,
-    /// Whether the plan has goals. A generated plan and a cell have other proofs.
-    pub(crate) has_goals: bool,
-    /// Whether the run violates an expectation of its plan, and does so without the planted bug too.
-    pub(crate) fails_without_bug: bool,
-    /// Whether each step of `[race]` was allowed or its caller denied, by label. Other outcomes are left out.
-    pub(crate) racing_answers: BTreeMap<String, bool>,
     /// The delays that the simulator injected, in the order in which they began. The list has the random delays inside
     /// the server, and the delays and the crash that the plan's `variation` requests.
     pub delays: Vec<InjectedDelay>,
@@ -71,22 +49,8 @@ pub struct RunDiagnostics {
     /// If the run failed, the plan's settings of the cluster, network and tokens that differ from the defaults, each as `name=value`.
     pub settings: Vec<String>,
 
-    /// The faults of the plan that have happened, by their position in it.
-    pub(crate) injected_faults: BTreeSet<usize>,
-    /// Those of them that hit no traffic, disk operation or process.
-    pub(crate) ineffective_faults: BTreeSet<usize>,
-    /// Positions of the plan's windows that the server has reached while they were open.
-    pub(crate) reached_windows: BTreeSet<usize>,
-    /// The watches that expect `ok`, and that their member has cancelled.
-    pub(crate) cancelled_watches: BTreeSet<String>,
     /// The steps that were skipped, and the faults that were cut off.
     pub(crate) omitted: BTreeSet<String>,
-    /// The expectations of steps that were not met, in words that do not depend on the timing.
-    pub unmet_expectations: BTreeSet<String>,
-    /// The clients' steps in the order in which they finished, each with the number of calls that had begun by then.
-    pub(crate) steps: Vec<(FinishedStep, u64)>,
-    /// The steps that never succeeded and the expectations that were never decided, each with a reason.
-    pub untested: BTreeMap<String, String>,
     /// The number of calls that showed each behaviour which only etcd's rules allow.
     pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     /// CPU time that the process and its children have used since the previous run ended. Of parallel runs, only the
@@ -111,29 +75,6 @@ pub struct ObservedOrder {
     pub leader: Option<u64>,
     /// Set if the run lacks events that it should have, or does not have the order that it was held to.
     pub obstacle: Option<Obstacle>,
-}
-
-/// The reason why a run did not have its order.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Obstacle {
-    /// A sentence without its full stop.
-    pub reason: String,
-    /// Whether the call's member waited for the very entry that the order keeps from it, so that no run has this order.
-    pub is_prevented: bool,
-}
-
-/// The answer that the caller of a cell of the matrix has got.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum CellAnswer {
-    /// The call has succeeded.
-    Allowed,
-    /// The member has refused the call, or has ended its stream.
-    Denied,
-    /// The member could not decide.
-    Unavailable,
 }
 
 /// A delay that the simulator injected.
@@ -171,6 +112,7 @@ pub struct MemberState {
 #[derive(Default)]
 pub(crate) struct RunDiagnosticsCollector {
     pub(crate) notes: RunDiagnostics,
+    pub(crate) observations: Observations,
     pub(super) annotations: Vec<Annotation>,
     pub(super) pending_branches: VecDeque<RngReseedPoint>,
     pub(super) fault_targets: BTreeMap<usize, u64>,

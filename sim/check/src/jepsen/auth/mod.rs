@@ -8,3 +8,4 @@ mod times;
 
 pub(super) use reader::AuthReader;
 pub use times::TimeUnit;
+pub(super) use times::time_of;

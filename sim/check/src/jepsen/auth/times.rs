@@ -150,8 +150,12 @@ impl Times {
 
 /// Whether those of `events` that have a readable time are in order.
 pub(super) fn are_ordered(events: &[&JepsenEvent<'_>]) -> bool {
-    let times = events.iter().filter_map(|it| parse(it.time.as_deref()?));
-    times.is_sorted_by_key(|(time, _)| time)
+    events.iter().filter_map(|it| time_of(it)).is_sorted()
+}
+
+/// Returns the time of `event` in an unknown unit, if it has a readable one.
+pub(in crate::jepsen) fn time_of(event: &JepsenEvent<'_>) -> Option<i128> {
+    Some(parse(event.time.as_deref()?)?.0)
 }
 
 /// Returns the unit in which `times` are Unix times, and a `typical` call takes at most a second.

@@ -15,6 +15,7 @@ mod model;
 mod refusal;
 mod request;
 mod state;
+mod what_if;
 
 #[cfg(test)]
 mod response_tests;
@@ -38,6 +39,7 @@ use model::V2Model;
 use request::V2Request;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+pub(crate) use what_if::V2Replay;
 
 /// Id of the correctness property that a wrong response of the v2 API violates. The checker's verdict reports this id.
 const PROPERTY: &str = "P20";

@@ -71,7 +71,7 @@ impl<W: Write> Retries<'_, '_, W> {
 pub(super) fn identities(run: &FinishedRun) -> Vec<String> {
     let mut names = Vec::new();
     for signature in run.notes.failures.iter().map(|failure| &failure.signature) {
-        let unmet = &run.notes.unmet_expectations;
+        let unmet = &run.proof.unmet_expectations;
         match covers(PLAN, signature) && !unmet.is_empty() {
             true => names.extend(
                 unmet

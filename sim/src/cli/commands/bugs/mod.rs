@@ -55,7 +55,7 @@ pub(crate) fn execute(
     scenarios.retain(|it| args.adapted(&it.plan).is_ok());
     let seed = bugs_args.seeds.given().map_or(1, |it| *it.start());
     let slice = LazyCell::new(|| matrix::slice(seed));
-    let mut exit = ExitStatus::Success;
+    let (mut exit, mut false_shows) = (ExitStatus::Success, 0);
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     let (interrupt, mut searched) = (InterruptFlag::install()?, 0);
     for bug in bugs.into_iter().take_while(|_| !interrupt.is_set()) {
@@ -72,28 +72,37 @@ pub(crate) fn execute(
         }
         searched += 1;
         seeds_to_find.extend(line.seeds_to_find);
-        if !line.found {
+        if !line.found || !line.false_shows.is_empty() {
             exit = ExitStatus::Violation;
         }
         match args.format {
             OutputFormat::Json => json_line(out, &line)?,
             OutputFormat::Text => writeln!(out, "{}", format_row(&line, args))?,
         }
+        for run in line
+            .false_shows
+            .iter()
+            .filter(|_| args.format == OutputFormat::Text)
+        {
+            writeln!(
+                out,
+                "    NOT FOUND by {run}, whose plan lists it in `shows`"
+            )?;
+        }
+        false_shows += line.false_shows.len();
         // Flush each row, because the next search takes a while.
         out.flush()?;
     }
     let found = seeds_to_find.len();
-    if args.format == OutputFormat::Text && bugs_args.random && found > 0 {
-        seeds_to_find.sort_unstable();
-        let (median, max) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
-        writeln!(
-            out,
-            "seeds needed to detect a bug: median {median}, maximum {max}"
-        )?;
+    if args.format == OutputFormat::Text && bugs_args.random {
+        print_seeds_needed(seeds_to_find, out)?;
     }
     let mut totals = format!(
         "detected {found} of {searched} planted bugs (a bug counts only if it violated a property that is listed for it)"
     );
+    if false_shows > 0 {
+        totals += &format!("; false `shows`: {false_shows}");
+    }
     if searched < total {
         exit = exit.worse(ExitStatus::Undecided);
         totals = format!("interrupted after {searched} of {total} searches; {totals}");
@@ -104,6 +113,17 @@ pub(crate) fn execute(
         writeln!(out, "{word}: {totals}")?;
     }
     Ok(exit)
+}
+
+fn print_seeds_needed(mut counts: Vec<usize>, out: &mut impl Write) -> io::Result<()> {
+    counts.sort_unstable();
+    match counts.get(counts.len() / 2).zip(counts.last()) {
+        Some((median, max)) => writeln!(
+            out,
+            "seeds needed to detect a bug: median {median}, maximum {max}"
+        ),
+        None => Ok(()),
+    }
 }
 
 fn describe(bug: Bug, args: &ValidatedArgs, out: &mut impl Write) -> io::Result<()> {

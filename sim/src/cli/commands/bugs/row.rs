@@ -32,6 +32,9 @@ pub(super) struct BugDetectionResult {
     /// Arguments for the `replay` command that reproduce the bug. Set only for a generated plan or a cell.
     pub(super) again: Option<String>,
     pub(super) sentence: Option<String>,
+    /// The runs that miss the bug although their scenario lists it in `shows`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) false_shows: Vec<String>,
 }
 
 impl BugDetectionResult {
@@ -52,6 +55,7 @@ impl BugDetectionResult {
             seconds_to_find: None,
             shrunk_ops: None,
             again: None,
+            false_shows: Vec::new(),
             sentence: found.map(|run| run.verdict.sentence),
         }
     }
@@ -59,8 +63,7 @@ impl BugDetectionResult {
 
 /// Whether `run` violated a property that is expected to detect `bug`. A violation of another property does not count.
 pub(super) fn is_detected_by_expected_property(bug: Bug, run: &FinishedRun) -> bool {
-    let property = run.verdict.property.as_deref();
-    run.found_bug() && property.is_some_and(|property| bug.properties().contains(&property))
+    run.shows(bug, &[])
 }
 
 /// Formats the result for one planted bug as a row of the `bugs` command's text output.

@@ -9,6 +9,7 @@ use crate::cli::seed_args::SeedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::scenarios::Scenario;
 use gatehouse_sim::run::{FinishedRun, run_each};
+use gatehouse_sim::run_name;
 use std::time::Instant;
 
 /// Tries to detect `bug` with the scenarios that were written for it. It runs each scenario with all of its seeds, and
@@ -26,7 +27,7 @@ pub(super) fn search(
         .iter()
         .filter(|it| it.plan.is_expected_to_show(bug));
     let work = Work::new(showing.map(|it| (options.clone(), it)), seed_args, false);
-    let mut detected = Vec::new();
+    let (mut detected, mut false_shows) = (Vec::new(), Vec::new());
     let mut found: Option<(FinishedRun, f64)> = None;
     run_each(
         work.count,
@@ -34,6 +35,18 @@ pub(super) fn search(
         args.jobs,
         |run| {
             let is_detected = is_detected_by_expected_property(bug, &run);
+            let (file, spec, _) = work.get(detected.len());
+            let mut promised = spec
+                .plan
+                .shows
+                .iter()
+                .filter(|it| Bug::named(&it.bug).contains(&bug));
+            // `shows` is a promise about the plan's first seed on Gatehouse.
+            if (run.seed, args.etcd.is_none()) == (spec.plan.first_seed(), true)
+                && promised.any(|it| !run.shows(bug, &it.by))
+            {
+                false_shows.push(run_name::of(file, &run.name()));
+            }
             detected.push(is_detected);
             if found.is_none() && is_detected {
                 found = Some((run, start.elapsed().as_secs_f64()));
@@ -48,6 +61,7 @@ pub(super) fn search(
         runs_found: detected.iter().filter(|detected| **detected).count(),
         median_runs_to_find: median_runs_to_find(&detected),
         seconds_to_find: seconds,
+        false_shows,
         ..BugDetectionResult::new(bug, found)
     }
 }

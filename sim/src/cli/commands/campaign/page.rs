@@ -7,7 +7,7 @@ use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::etcd;
 use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
-use crate::cli::results_file::StoredRunResult;
+use crate::cli::stored_result::StoredRunResult;
 use gatehouse_check::file_error::with_path;
 use gatehouse_check::static_page::{page, table, tag};
 use gatehouse_judge::summary::VerdictSummary;
@@ -57,10 +57,8 @@ pub(crate) fn print_page_path(
 
 impl Campaign {
     /// Returns the name of `run`. The plan is stored beside the history unless it is a scenario's.
-    fn name_of(&self, run: &StoredRunResult) -> String {
-        let plan = run
-            .history_name()
-            .map(|name| self.directory.join(name).with_extension("toml"));
+    fn name_of(run: &StoredRunResult) -> String {
+        let plan = run.history.as_ref().map(|it| it.with_extension("toml"));
         let seed = format!("{}{}", run.seed, run.variation);
         match plan.filter(|it| it.is_file() && !run_name::is_generated(&run.scenario)) {
             Some(plan) => run_name::of(plan, &seed),
@@ -81,7 +79,7 @@ impl Campaign {
                     .runs
                     .iter()
                     .take(RUNS_SHOWN_MAX)
-                    .map(|run| self.name_of(run)),
+                    .map(|run| Self::name_of(run)),
             ),
             ..FailureExample::default()
         };
@@ -90,18 +88,13 @@ impl Campaign {
             file,
             history,
             checked,
-        }) = self.first_stored(group)?
+        }) = Self::first_stored(group)?
         {
             example.headline = VerdictSummary::new(&checked.verdict, &history).headline;
             conditions = RunConditions::of(&history);
             example.race = gatehouse_sim::report::race(&history, &checked.verdict);
-            example.page = Some(write_page(
-                &file,
-                &history,
-                &checked.verdict,
-                &checked.findings,
-                args,
-            )?);
+            let page = write_page(&file, &history, &checked.verdict, &checked.findings, args)?;
+            example.page = page.strip_prefix(&self.directory).ok().map(Path::to_owned);
             example.replay = Some(
                 StoredRun::find(&file, &history)
                     .commands(&checked.verdict, args)
@@ -119,8 +112,7 @@ impl Campaign {
             }
         }
         let minimised = group.runs.iter().filter_map(|run| {
-            let file =
-                minimised_plan_path(&self.directory, (&run.scenario, run.seed), group.finding);
+            let file = minimised_plan_path(&run.folder, (&run.scenario, run.seed), group.finding);
             let text = std::fs::read_to_string(&file)
                 .ok()
                 .filter(|_| run.bug.is_none())?;
@@ -291,7 +283,7 @@ impl Campaign {
                 .seeds
                 .map(|(first, last)| format!("{first} to {last}"));
             [
-                shard.file_name.clone(),
+                shard.file.display().to_string(),
                 seeds.unwrap_or_default(),
                 shard.runs.to_string(),
                 shard.failures.to_string(),
@@ -351,9 +343,9 @@ fn failure_html(group: &FailureGroup<'_>, example: &FailureExample) -> String {
     if !example.race.is_empty() {
         html += &tag("pre", &example.race.join("\n"));
     }
-    if let Some(name) = example.page.as_deref().and_then(Path::file_name) {
-        let encoded = name.as_encoded_bytes().iter().map(|byte| {
-            match byte.is_ascii_alphanumeric() || b"-.".contains(byte) {
+    if let Some(name) = &example.page {
+        let encoded = name.as_os_str().as_encoded_bytes().iter().map(|byte| {
+            match byte.is_ascii_alphanumeric() || b"-./".contains(byte) {
                 true => char::from(*byte).to_string(),
                 false => format!("%{byte:02X}"),
             }

@@ -1,9 +1,11 @@
 //! Reads the results of a campaign, and groups its failures.
 
-use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
-use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
+use crate::cli::results_file::{RESULTS_SUFFIX, ResultsFile, SearchRequest};
+use crate::cli::run_log;
+use crate::cli::stored_result::{StoredRunResult, deduplicate};
+use gatehouse_check::file_error::with_path;
 use gatehouse_judge::abbreviate::one_line;
 use gatehouse_judge::coverage::{CaseCounts, Rule, RuleCoverage};
 use gatehouse_judge::history_file::load_history;
@@ -24,13 +26,15 @@ pub(crate) struct Campaign {
 
 /// The totals of one results file.
 pub(super) struct Shard {
-    pub(super) file_name: String,
+    /// Its path below the directory of the campaign.
+    pub(super) file: PathBuf,
     pub(super) runs: usize,
     pub(super) failures: usize,
     /// The lowest and the highest seed.
     pub(super) seeds: Option<(u64, u64)>,
     has_planted_bug: bool,
-    session: Option<SessionRecord>,
+    request: Option<SearchRequest>,
+    why_incomplete: Option<String>,
 }
 
 /// The runs that failed in the same way: with the same finding on etcd, or else the same property and planted bug.
@@ -49,31 +53,34 @@ pub(crate) struct StoredFailure {
 }
 
 impl Campaign {
-    /// Reads all results files in `directory`.
+    /// Reads all results files in `directory` and below it.
     pub(crate) fn read(directory: &Path) -> io::Result<Campaign> {
         let (mut runs, mut shards) = (Vec::new(), Vec::new());
-        for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
-            let shard = FuzzResultsFile::read(&file)?;
-            let seeds = shard.iter().map(|run| run.seed);
-            let session = SessionRecord::read(&file)?;
-            if !shard.is_empty() || session.is_some() {
+        let folders = result_folders(directory)?.into_iter();
+        let files = folders.map(|folder| files_with_suffix(&folder, RESULTS_SUFFIX));
+        for file in files.collect::<io::Result<Vec<_>>>()?.concat() {
+            let results = ResultsFile::read(&file)?;
+            let seeds = results.runs.iter().map(|run| run.seed);
+            let failed = results
+                .runs
+                .iter()
+                .filter(|it| it.verdict != VerdictKind::Ok);
+            if !results.runs.is_empty() || results.request.is_some() {
                 shards.push(Shard {
-                    file_name: file
-                        .file_name()
-                        .unwrap_or_default()
-                        .to_string_lossy()
-                        .into_owned(),
-                    runs: shard.len(),
-                    failures: shard
-                        .iter()
-                        .filter(|run| run.verdict != VerdictKind::Ok)
-                        .count(),
+                    file: file.strip_prefix(directory).unwrap_or(&file).to_owned(),
+                    runs: results.runs.len(),
+                    failures: failed.count(),
                     seeds: seeds.clone().min().zip(seeds.max()),
-                    has_planted_bug: shard.iter().any(|run| run.bug.is_some()),
-                    session,
+                    has_planted_bug: results.runs.iter().any(|run| run.bug.is_some())
+                        || results
+                            .request
+                            .as_ref()
+                            .is_some_and(|it| it.has_planted_bug),
+                    why_incomplete: results.why_incomplete().map(one_line),
+                    request: results.request,
                 });
             }
-            runs.extend(shard);
+            runs.extend(results.runs);
         }
         // The same seeds may have been run both with and without sharding.
         deduplicate(&mut runs);
@@ -108,29 +115,27 @@ impl Campaign {
     /// Returns a sentence for each reason why the results without a planted bug are incomplete.
     pub(crate) fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
-        let mut series: BTreeMap<_, BTreeMap<u16, Option<&SessionRecord>>> = BTreeMap::new();
+        let mut series: BTreeMap<_, Vec<(u16, Option<&SearchRequest>)>> = BTreeMap::new();
         for shard in self.shards.iter().filter(|shard| !shard.has_planted_bug) {
-            let (name, session) = (
-                shard.file_name.trim_end_matches(RESULTS_SUFFIX),
-                shard.session.as_ref(),
-            );
-            if session.is_some_and(|it| it.finished_runs.is_none_or(|runs| shard.runs < runs)) {
-                let reason = session.and_then(|it| it.undecided.as_deref());
-                let reason = reason.unwrap_or("it is still running, or was interrupted or killed");
-                gaps.push(format!("{name} is incomplete: {}", one_line(reason)));
+            let name = shard.file.file_name().unwrap_or_default().to_string_lossy();
+            let name = name.trim_end_matches(RESULTS_SUFFIX);
+            if let Some(reason) = &shard.why_incomplete {
+                let file = shard.file.display();
+                gaps.push(format!(
+                    "{name} is incomplete: {reason}. Repeat the command, with --resume if it has that option, or delete {file}"
+                ));
             }
             if let Some((name, number, count)) = split_shard_name(name) {
-                series
-                    .entry((name, count))
-                    .or_default()
-                    .insert(number, session);
+                let shards = series.entry((name.to_owned(), count)).or_default();
+                shards.push((number, shard.request.as_ref()));
             }
         }
         for ((name, count), shards) in series {
-            let requests = shards
-                .values()
-                .map(|session| session.map(|it| (*it.seeds.start(), *it.seeds.end(), &it.commit)));
+            let requests = shards.iter().map(|(_, request)| {
+                request.map(|it| (*it.seeds.start(), *it.seeds.end(), &it.commit))
+            });
             let requests = BTreeSet::from_iter(requests);
+            let numbers = BTreeSet::from_iter(shards.iter().map(|(number, _)| *number));
             if requests.len() > 1 {
                 gaps.push(format!(
                     "{name} is incomplete: its {count} shards are from different seeds or commits"
@@ -143,10 +148,10 @@ impl Campaign {
                 .map(|(first, last, _)| last.saturating_sub(*first));
             let span = spans.max().unwrap_or(u64::MAX);
             let missing =
-                (1..=count).filter(|it| u64::from(it - 1) <= span && !shards.contains_key(it));
-            gaps.extend(
-                missing.map(|number| format!("no results from {name}-{number}-of-{count}")),
-            );
+                (1..=count).filter(|it| u64::from(it - 1) <= span && !numbers.contains(it));
+            gaps.extend(missing.map(|number| {
+                format!("no results from {name}-{number}-of-{count}; run --shard {number}/{count}")
+            }));
         }
         gaps
     }
@@ -201,14 +206,10 @@ impl Campaign {
 
     /// Loads the first run of `group` whose history is in the directory.
     pub(crate) fn first_stored(
-        &self,
         group: &FailureGroup<'_>,
     ) -> Result<Option<StoredFailure>, CommandError> {
         for run in &group.runs {
-            // Use only the file name, because the results may have been moved.
-            let name = run.history.as_deref().and_then(Path::file_name);
-            let file = name.map(|name| self.directory.join(name));
-            if let Some(file) = file.filter(|file| file.is_file()) {
+            if let Some(file) = run.history.clone().filter(|file| file.is_file()) {
                 let history = load_history(&file)?;
                 let mut checked = judge(&history, Effort::Full);
                 // The run of an edited plan may have replaced the history.
@@ -252,10 +253,36 @@ pub(crate) fn minimised_plan_path(
     directory.join(format!("{scenario}-{seed}{finding}.min.toml").replace('/', "-"))
 }
 
+/// Returns `directory`, and the folders below it that have results. If it has results itself, a folder in which every run
+/// has a planted bug is left out. That is where the nightly run keeps its canaries.
+pub(crate) fn result_folders(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let has_search =
+        |folder: &Path| files_with_suffix(folder, RESULTS_SUFFIX).map(|it| !it.is_empty());
+    let has_own = has_search(directory)? || directory.join(run_log::FILE).is_file();
+    let (mut found, mut pending) = (vec![directory.to_owned()], vec![directory.to_owned()]);
+    while let Some(parent) = pending.pop() {
+        for entry in std::fs::read_dir(&parent).map_err(with_path(&parent))? {
+            let entry = entry?;
+            // Links are not followed, because they may form a cycle.
+            if !entry.file_type()?.is_dir() {
+                continue;
+            }
+            let folder = entry.path();
+            let logged = run_log::read(&folder)?.runs;
+            if has_search(&folder)? || logged.iter().any(|run| run.bug.is_none() || !has_own) {
+                found.push(folder.clone());
+            }
+            pending.push(folder);
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
 /// Returns the files in `directory` whose names end with `suffix`, sorted by name.
 pub(crate) fn files_with_suffix(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory)? {
+    for entry in std::fs::read_dir(directory).map_err(with_path(directory))? {
         let file = entry?.path();
         if file.to_string_lossy().ends_with(suffix) {
             files.push(file);

@@ -5,19 +5,16 @@ mod orders;
 mod output;
 
 use super::run::print_verdict;
-use super::search_record::SearchRecord;
+use super::search_record::{SearchRecord, hashed_name};
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::ExploreArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
-use crate::cli::explore_log::ExploreProgressFile;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::output::triage_of;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::report_directory::{
-    ReportDirectory, bug_suffix, keep_plan, write_orders, write_plan,
-};
+use crate::cli::report_directory::{ReportDirectory, keep_plan, write_orders, write_plan};
 use crate::cli::run_log;
 use crate::cli::seed_args::SeedShard;
 use gatehouse_judge::property::Property;
@@ -26,7 +23,7 @@ use gatehouse_sim::explore::{
     DelaySearchCallbacks, DelaySearchResult, OrderSummary, Schedule, explore_after, explore_orders,
 };
 use gatehouse_sim::plan::{self, Plan};
-use gatehouse_sim::run::{COMMIT, Caveats, FinishedRun, RunSpec, run};
+use gatehouse_sim::run::{FinishedRun, PlanProof, RunSpec, Search, run};
 use output::{ExploreCommandJsonOutput, print_result};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -37,7 +34,7 @@ use xxhash_rust::xxh3::xxh3_64;
 struct ExploreCommandMonitor<'m> {
     args: &'m ValidatedArgs,
     shard: Option<SeedShard>,
-    log: ExploreProgressFile,
+    record: &'m mut SearchRecord,
     interrupt: InterruptFlag,
     progress: ProgressDisplay,
     delays: usize,
@@ -50,7 +47,7 @@ impl DelaySearchCallbacks for ExploreCommandMonitor<'_> {
     }
 
     fn recorded(&self, schedule: &Schedule) -> Option<u64> {
-        self.log.resumed.get(schedule).copied()
+        self.record.passed.get(schedule).copied()
     }
 
     fn begin(&mut self, delays: usize, runs: usize) {
@@ -62,7 +59,7 @@ impl DelaySearchCallbacks for ExploreCommandMonitor<'_> {
 
     fn passed(&mut self, schedule: &Schedule, delay_points: u64) -> ControlFlow<()> {
         self.progress.advance(|| format!("; round {}", self.delays));
-        self.write_result = self.log.add(schedule, delay_points);
+        self.write_result = self.record.add_passed(schedule, delay_points);
         match self.write_result.is_err() || self.interrupt.is_set() {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
@@ -91,8 +88,8 @@ pub(crate) fn execute(
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let planted = spec.options.bug.map(|bug| bug.slug());
     let bug = planted.or(spec.plan.bug.as_deref());
-    let record = SearchRecord::begin(&search_name(command, &spec), command.shard, args, bug)?;
-    let (mut result, orders) = search(command, args, &spec, bug)?;
+    let mut record = begin_record(command, args, &spec, bug)?;
+    let (mut result, orders) = search(command, args, &spec, &mut record)?;
     if result.is_complete {
         repeat_logged_failures(&spec, bug, args, &mut directory)?;
     }
@@ -116,15 +113,13 @@ pub(crate) fn execute(
     }
     let verdict = match &failed {
         Some(run) => run.verdict.clone(),
-        None => check_evidence(&mut result, orders.as_ref(), (command, args), &spec),
+        None => verdict_of_passes(&mut result, orders.as_ref(), (command, args)),
     };
-    if let Some(record) = record {
-        if verdict.is_ok() {
-            store_plain_run(&spec, &mut directory)?;
-        }
-        record.finish(verdict.kind, &verdict.sentence)?;
+    if verdict.is_ok() && bug.is_none() {
+        store_plain_run(&spec, &mut directory)?;
     }
-    let caveats = result.caveats;
+    record.finish((verdict.kind == VerdictKind::Undecided).then_some(&verdict.sentence))?;
+    let proof = result.proof;
     let output = ExploreCommandJsonOutput {
         scenario: &spec.plan.name,
         seed: spec.seed,
@@ -139,15 +134,15 @@ pub(crate) fn execute(
         not_tried: not_tried(command, &spec),
         schedules,
         complete: result.is_complete,
-        answers: (spec.plan.racing_steps()).map(|race| caveats.evidence.answers(race.call.label)),
+        answers: (spec.plan.racing_steps()).map(|_| proof.answers),
         verdict: verdict.kind,
         property: verdict.property.as_deref(),
         sentence: &verdict.sentence,
         run: failed.as_ref().map(FinishedRun::name),
         history,
         triage: failed.as_ref().map(triage_of).unwrap_or_default(),
-        notes: Vec::from_iter(caveats.lines().chain(caveats.partly_decided())),
-        omitted: caveats.omitted,
+        notes: Vec::from_iter(proof.notes().chain(proof.partly_decided())),
+        omitted: proof.omitted,
     };
     print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
     let exit = match (bug, &failed) {
@@ -163,25 +158,25 @@ fn search(
     command: &ExploreArgs,
     args: &ValidatedArgs,
     spec: &RunSpec,
-    bug: Option<&str>,
+    record: &mut SearchRecord,
 ) -> io::Result<(DelaySearchResult, Option<OrderSummary>)> {
     let mut monitor = ExploreCommandMonitor {
         args,
         shard: command.shard,
-        log: open_log(command, args, spec, bug)?,
+        record,
         interrupt: InterruptFlag::install()?,
         progress: ProgressDisplay::new(0, None, 1, true),
         delays: 0,
         write_result: Ok(()),
     };
-    if command.resume && monitor.log.resumed.is_empty() {
+    if command.resume && monitor.record.passed.is_empty() {
         let directory = args.report.display();
         print_stderr(&format!(
             "nothing to resume in {directory}; starting from the beginning"
         ));
     }
     let bound = (command.delays.into(), command.crashes > 0);
-    let (mut caveats, mut has_begun) = (Caveats::default(), false);
+    let (mut proof, mut has_begun) = (PlanProof::default(), false);
     let advance = |runs| {
         if !std::mem::replace(&mut has_begun, true) {
             monitor.begin(0, runs);
@@ -190,16 +185,16 @@ fn search(
         monitor.interrupt.flow()
     };
     let orders = match why_no_orders(command, spec) {
-        None => explore_orders(spec, args.jobs, &mut caveats, advance),
+        None => explore_orders(spec, args.jobs, &mut proof, advance),
         Some(_) => None,
     };
     let mut result = match &orders {
         Some(orders) if orders.has_failure || !orders.is_complete => {
             let mut result = DelaySearchResult::default();
-            (result.failing, result.caveats) = (orders.failing.clone(), caveats);
+            (result.failing, result.proof) = (orders.failing.clone(), proof);
             result
         }
-        _ => explore_after(caveats, spec, bound, args.jobs, &mut monitor),
+        _ => explore_after(proof, spec, bound, args.jobs, &mut monitor),
     };
     monitor.progress.clear();
     if let Some(undecided) = orders.as_ref().and_then(|it| it.failing.clone()) {
@@ -210,9 +205,7 @@ fn search(
     let orders = orders.or_else(|| OrderSummary::of_etcd(&spec.plan, &result.orders));
     // The record of an earlier search lacks the outcomes of the steps.
     if command.resume {
-        result
-            .caveats
-            .add(&run(&spec.plan, spec.seed, &spec.options));
+        result.proof.add(&run(&spec.plan, spec.seed, &spec.options));
     }
     monitor.write_result.map(|()| (result, orders))
 }
@@ -282,17 +275,22 @@ fn store_plain_run(spec: &RunSpec, directory: &mut ReportDirectory) -> Result<()
 
 /// Shards must have the same bounds, but may run from different paths. A whole search replaces an earlier one of the same
 /// file, with any bounds.
-fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {
+fn begin_record(
+    command: &ExploreArgs,
+    args: &ValidatedArgs,
+    spec: &RunSpec,
+    bug: Option<&str>,
+) -> io::Result<SearchRecord> {
     let general = if spec.options.general { "-general" } else { "" };
     let name = format!("explore-{}-{}{general}", spec.plan.name, spec.seed);
-    match (command.shard, &spec.options.plan_file) {
+    let name = match (command.shard, &spec.options.plan_file) {
         (Some(_), _) => format!("{name}-d{}-c{}", command.delays, command.crashes),
-        (None, Some(file)) => format!(
-            "{name}-{:08x}",
-            xxh3_64(file.as_os_str().as_encoded_bytes()) >> 32
-        ),
-        (None, None) => name,
-    }
+        (None, file) => hashed_name(&name, file.as_deref()),
+    };
+    let plan_hash = xxh3_64(plan::text(&spec.plan).as_bytes());
+    let server = etcd::arguments(args.simulated_etcd().as_ref());
+    let resumable = (format!("{plan_hash:016x}{server}"), command.resume);
+    SearchRecord::begin(&name, command.shard, args, bug, Some(resumable))
 }
 
 /// Stores the plan and the orders of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
@@ -330,11 +328,10 @@ fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError
 }
 
 /// Returns the verdict of a search in which every run has passed.
-fn check_evidence(
+fn verdict_of_passes(
     result: &mut DelaySearchResult,
     orders: Option<&OrderSummary>,
     (command, args): (&ExploreArgs, &ValidatedArgs),
-    spec: &RunSpec,
 ) -> Verdict {
     if !result.is_complete {
         let sentence = format!(
@@ -344,49 +341,20 @@ fn check_evidence(
         return Verdict::undecided(Property::Coverage, sentence);
     }
     // The orders on etcd are only counted.
-    let (evidence, orders) = (
-        &mut result.caveats.evidence,
-        orders.filter(|_| args.etcd.is_none()),
-    );
-    evidence.add_doubt(args.doubt.clone());
+    let (proof, orders) = (&mut result.proof, orders.filter(|_| args.etcd.is_none()));
+    proof.add_mismatch(args.plan_mismatch.clone());
     let has_points = (result.delay_points, result.stall_points) != (0, 0);
     // A single order is no race.
     let has_orders = orders.is_some_and(|it| it.reached > 1);
     if !has_points && (!has_orders || (command.delays, command.crashes) != (0, 0)) {
         let sentence = "the race has no message or delay window; check the labels in [race]. A plan with [mirror] or \
                         [greedy] cannot be explored";
-        evidence.add_doubt([sentence.to_owned()]);
+        proof.add_mismatch(Some(sentence.to_owned()));
     }
-    evidence.add_doubt(orders.and_then(orders::unreached));
-    // Otherwise, only the runs of other shards or of an earlier search may have denied the call.
-    let has_all_orders = orders.is_some() || command.shard.is_none() && !command.resume;
-    evidence.require_effective_changes(spec, has_all_orders);
-    evidence.verdict()
-}
-
-fn open_log(
-    command: &ExploreArgs,
-    args: &ValidatedArgs,
-    spec: &RunSpec,
-    bug: Option<&str>,
-) -> io::Result<ExploreProgressFile> {
-    let bug = bug_suffix(bug);
-    let shard = command
-        .shard
-        .map(|shard| format!("-{shard}"))
-        .unwrap_or_default();
-    let etcd = args.simulated_etcd();
-    let server = etcd::file_suffix(etcd.as_ref());
-    let name = format!(
-        "{}-{}{bug}{server}{shard}.schedules",
-        spec.plan.name, spec.seed
-    );
-    let plan_hash = xxh3_64(plan::text(&spec.plan).as_bytes());
-    let commit = COMMIT.unwrap_or("unknown");
-    let identity = format!(
-        "plan {plan_hash:016x}, commit {commit}, general {}{}",
-        args.general,
-        etcd::arguments(etcd.as_ref()).escape_debug()
-    );
-    ExploreProgressFile::open(&args.report.join(name), &identity, command.resume)
+    proof.add_mismatch(orders.and_then(orders::unreached));
+    if orders.is_some() || command.shard.is_none() && !command.resume {
+        proof.verdict(Search::AllOrders)
+    } else {
+        proof.verdict(Search::SomeOrders)
+    }
 }

@@ -18,7 +18,6 @@ use crate::cli::progress::ProgressDisplay;
 use crate::cli::report_directory::{ReportDirectory, write_plan};
 use crate::cli::run_log;
 use gatehouse_check::file_error::with_path;
-use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::matrix::{self, Cell, State};
 use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use results::{CellResult, Results};
@@ -27,8 +26,8 @@ use std::io::Write;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
-/// Number of unproved cells that are named.
-const UNPROVED_SHOWN_MAX: usize = 10;
+/// Number of untested cells that are named.
+const UNTESTED_SHOWN_MAX: usize = 10;
 
 /// Number of failing cells that are stored with a page. One bug can fail thousands.
 const STORED_MAX: usize = 50;
@@ -62,17 +61,10 @@ pub(crate) fn execute(
     };
     ReportDirectory::new(args.report.clone())?;
     let bug = options.bug.map(|bug| bug.slug());
-    let record = SearchRecord::begin(&selection_name(command), command.shard, args, bug)?;
+    let record = SearchRecord::begin(&selection_name(command), command.shard, args, bug, None)?;
     run_cells(&cells, command.seed, &spec, &mut results, args, out)?;
     let (exit, verdict) = (results.exit_status(), results.verdict(command.seed));
-    if let Some(record) = record {
-        let kind = match exit {
-            ExitStatus::Success => VerdictKind::Ok,
-            ExitStatus::Undecided => VerdictKind::Undecided,
-            _ => VerdictKind::Violation,
-        };
-        record.finish(kind, &verdict)?;
-    }
+    record.finish((exit == ExitStatus::Undecided).then_some(&verdict))?;
     let shard = command.shard.map(|it| format!("-{it}")).unwrap_or_default();
     let page = args.report.join(format!("matrix{shard}.html"));
     let has_passed = exit == ExitStatus::Success && results.example().is_none();
@@ -87,11 +79,11 @@ pub(crate) fn execute(
         describe_run(out, &run, &replay, history.as_deref(), args, false)?;
     }
     let passed = results.cells.iter().filter(|it| !it.has_failed());
-    let unproved = passed.filter_map(|it| Some((it, it.answer.as_ref().err()?)));
-    for (it, reason) in unproved.take(UNPROVED_SHOWN_MAX) {
+    let untested = passed.filter_map(|it| Some((it, it.answer.as_ref().err()?)));
+    for (it, reason) in untested.take(UNTESTED_SHOWN_MAX) {
         print_wrapped(
             out,
-            format_args!("{}:{}: undecided: {reason}", it.cell.name(), it.seed),
+            format_args!("{}:{}: {reason}", it.cell.name(), it.seed),
         )?;
     }
     writeln!(out, "page: {}\n{verdict}", page.display())?;
@@ -113,7 +105,7 @@ fn selection_name(command: &MatrixArgs) -> String {
     format!("matrix-{selection}-{}", command.seed)
 }
 
-/// Runs `cells` until they are done or the command is interrupted. A cell that `seed` does not prove gets the next seed too.
+/// Runs `cells` until they are done or the command is interrupted. A cell that `seed` leaves untested gets the next seed too.
 /// `spec` returns the run of a cell with a seed, brief or not.
 fn run_cells(
     cells: &[Cell],
@@ -131,8 +123,8 @@ fn run_cells(
     let (mut failed, mut written) = (0, Ok(()));
     let mut add = |mut run: FinishedRun| -> Result<(), CommandError> {
         let cell = cells[results.cells.len()];
-        // A planted bug can keep many cells from being proved.
-        if results.bug.is_none() && CellResult::of(cell, &run).word() == "unproved" {
+        // A planted bug can keep many cells from being tested.
+        if results.bug.is_none() && CellResult::of(cell, &run).word() == "untested" {
             let again = spec(&cell, seed.wrapping_add(1), true);
             run = gatehouse_sim::run::run(&again.plan, again.seed, &again.options);
         }

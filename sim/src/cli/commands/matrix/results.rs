@@ -11,9 +11,9 @@ use gatehouse_sim::run::{CellAnswer, FinishedRun};
 pub(super) struct CellResult {
     pub(super) cell: Cell,
     pub(super) seed: u64,
-    /// The status of its verdict. A cell that has broken no rule but proves nothing has succeeded.
+    /// The status of its verdict. A cell that has broken no rule but is untested has succeeded.
     pub(super) status: ExitStatus,
-    /// The caller's answer, or else the reason why the cell is not proved.
+    /// The caller's answer, or else the reason why the cell is untested.
     pub(super) answer: Result<CellAnswer, String>,
     /// The answers to the other calls of the cell.
     pub(super) other_answers: Vec<(Cell, CellAnswer)>,
@@ -32,10 +32,10 @@ impl CellResult {
         CellResult {
             cell,
             seed: run.seed,
-            other_answers: run.notes.cell_answers.iter().skip(1).copied().collect(),
+            other_answers: run.proof.cell_answers.iter().skip(1).copied().collect(),
             decisions: run.auth_decisions(),
             status,
-            answer: (run.notes.cell_answer).ok_or_else(|| verdict.sentence.clone()),
+            answer: (run.proof.cell_answer()).ok_or_else(|| verdict.sentence.clone()),
             page: None,
         }
     }
@@ -47,7 +47,7 @@ impl CellResult {
     pub(super) fn word(&self) -> &'static str {
         match self.answer {
             _ if self.has_failed() => "failed",
-            Err(_) => "unproved",
+            Err(_) => "untested",
             Ok(answer) => word(answer),
         }
     }
@@ -86,7 +86,7 @@ impl Results {
 
     /// Says what the failing cells have in common, if there are any.
     pub(super) fn common(&self) -> Option<String> {
-        let decided = self.cells.iter().filter(|it| it.word() != "unproved");
+        let decided = self.cells.iter().filter(|it| it.word() != "untested");
         let cells = decided.map(|it| (it.cell, it.has_failed()));
         self.example()
             .map(|_| common::describe(&Vec::from_iter(cells)))
@@ -94,12 +94,12 @@ impl Results {
 
     pub(super) fn exit_status(&self) -> ExitStatus {
         let is_complete = self.cells.len() == self.planned;
-        let is_proved = self.count("unproved") == 0;
+        let is_tested = self.count("untested") == 0;
         match self.bug {
             _ if self.planned == 0 => ExitStatus::Success,
             Some((_, true)) => ExitStatus::Success,
             Some(_) if is_complete => ExitStatus::Violation,
-            _ if is_complete && is_proved => self.worst(),
+            _ if is_complete && is_tested => self.worst(),
             _ => self.worst().worse(ExitStatus::Undecided),
         }
     }
@@ -119,11 +119,11 @@ impl Results {
             Some((bug, false)) => format!("no cell found the planted bug {bug}"),
             None => verdict_word(self.exit_status(), false).to_owned(),
         };
-        let [failed, unproved, denied, allowed, unavailable] =
-            ["failed", "unproved", "denied", "allowed", "unavailable"].map(|it| self.count(it));
+        let [failed, untested, denied, allowed, unavailable] =
+            ["failed", "untested", "denied", "allowed", "unavailable"].map(|it| self.count(it));
         let decisions: u64 = self.cells.iter().map(|it| it.decisions).sum();
         format!(
-            "{word}: {cells} with seed {seed}; {failed} failed, {unproved} not proved; the caller was denied in {denied}, \
+            "{word}: {cells} with seed {seed}; {failed} failed, {untested} untested; the caller was denied in {denied}, \
              allowed in {allowed}, and got Unavailable in {unavailable}; {decisions} auth decisions were judged"
         )
     }

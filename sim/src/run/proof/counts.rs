@@ -2,8 +2,8 @@
 //! points, without which an "ok" verdict would prove little, and the longest time that a retrying client may wait for a
 //! response.
 
+use super::goal::Goal;
 use gatehouse_judge::marks::CoverageCounts;
-use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_plans::plan::{Plan, RunExpectations};
@@ -148,17 +148,16 @@ fn is_definite_response(outcome: &Outcome) -> bool {
     }
 }
 
-/// Checks a run against the `[expect]` section of its scenario file. Returns a failing verdict if an expectation is not
-/// met, and `None` otherwise.
+/// Checks a run against the `[expect]` section of its scenario file.
 pub(super) fn check(
     plan: &Plan,
     general: bool,
     history: &History,
     marks: &CoverageCounts,
-) -> Option<Verdict> {
+) -> Verdict {
     // The section describes a run without chosen delays or crashes.
     if plan.variation.has_schedule() {
-        return None;
+        return Verdict::ok();
     }
     if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !general)
         && let Some(gap) = longest_gap(plan, history)
@@ -170,10 +169,10 @@ pub(super) fn check(
             gap.duration.as_millis(),
             gap.call
         );
-        return Some(Verdict::stuck(sentence).about(vec![gap.call]));
+        return Verdict::stuck(sentence).about(vec![gap.call]);
     }
-    let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
-    Some(Verdict::undecided(Property::Coverage, shortfall))
+    let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks);
+    Goal::verdict(shortfall.as_deref().map(|reason| (Goal::Counts, reason)))
 }
 
 #[cfg(test)]

@@ -1,16 +1,33 @@
-//! Checks that the history of a cell of the matrix shows what the cell's name says. Otherwise the run proves nothing.
+//! Checks that the history of a cell of the matrix shows what the cell's name says. Otherwise the cell is untested.
 
 use super::member_state::MemberAtMoment;
-use super::recorder::{CellAnswer, RunDiagnostics};
-use gatehouse_judge::calls::{self, Call, notes::V2_NO_VALUE};
+use crate::run::recorder::Observations;
+use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::record::{AnnotationKind, History, Op, Outcome};
 use gatehouse_judge::{Refusal, words};
 use gatehouse_plans::matrix::{Cell, Phase, State, labels};
 use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep};
 use std::collections::BTreeMap;
 
-/// Says what is missing, if `plan` is that of a cell and its run does not prove the cell. Otherwise notes the callers' answers.
-pub(super) fn gap(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> Option<String> {
+/// The answer that the caller of a cell of the matrix has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum CellAnswer {
+    /// The call has succeeded.
+    Allowed,
+    /// The member has refused the call, or has ended its stream.
+    Denied,
+    /// The member could not decide.
+    Unavailable,
+}
+
+/// If `plan` is that of a cell, returns the callers' answers, or the reason why the run has not tested the cell.
+pub(super) fn answers(
+    plan: &Plan,
+    history: &History,
+    observed: &Observations,
+) -> Option<Result<Vec<(Cell, CellAnswer)>, String>> {
     let cell = Cell::named(&plan.name).filter(|cell| cell.why_impossible().is_none())?;
     let own = match history.header.etcd {
         Some(_) => cell.plan_for_etcd(),
@@ -20,27 +37,17 @@ pub(super) fn gap(plan: &Plan, history: &History, notes: &mut RunDiagnostics) ->
         return None;
     }
     let all = calls::read(history);
-    let proof = labelled_calls(&cell, plan, &all, notes, history.header.etcd.is_some()).and_then(
-        |labelled| {
+    let proof = labelled_calls(&cell, plan, &all, observed, history.header.etcd.is_some())
+        .and_then(|labelled| {
             let run = CellRun {
                 cell,
                 plan,
                 history,
                 labelled,
             };
-            run.prove(notes)
-        },
-    );
-    // The proof has looked at every step, and a denial is no sign of a mistake here.
-    notes.untested.clear();
-    match proof {
-        Ok(answers) => {
-            notes.cell_answer = answers.first().map(|it| it.1);
-            notes.cell_answers = answers;
-            None
-        }
-        Err(gap) => Some(format!("the cell is not proved: {gap}")),
-    }
+            run.prove(observed)
+        });
+    Some(proof)
 }
 
 /// Returns the calls of the steps with a label, after checking that root's steps and the warm-ups have worked.
@@ -48,11 +55,11 @@ fn labelled_calls<'r>(
     cell: &Cell,
     plan: &'r Plan,
     all: &BTreeMap<u64, Call<'r>>,
-    notes: &RunDiagnostics,
+    observed: &Observations,
     is_etcd: bool,
 ) -> Result<BTreeMap<&'r str, Call<'r>>, String> {
     let mut labelled = BTreeMap::new();
-    for (finished, _) in &notes.steps {
+    for (finished, _) in &observed.steps {
         let client = &plan.clients[finished.client];
         let step = &client.steps[finished.step];
         let call = finished.call.and_then(|it| all.get(&it));
@@ -95,7 +102,7 @@ impl CellRun<'_> {
     }
 
     /// Returns the answer to each call of the cell, beginning with the one in its name.
-    fn prove(&self, notes: &RunDiagnostics) -> Result<Vec<(Cell, CellAnswer)>, String> {
+    fn prove(&self, observed: &Observations) -> Result<Vec<(Cell, CellAnswer)>, String> {
         let cell = &self.cell;
         // The checker compares both decisions with those of its model.
         let [before, after] =
@@ -110,7 +117,7 @@ impl CellRun<'_> {
                     .to_owned(),
             );
         }
-        if !self.is_in_state(notes)? {
+        if !self.is_in_state(observed)? {
             let member = self.call(labels::CALL)?.member;
             return Err(format!(
                 "n{member} was not in the state {}",
@@ -124,10 +131,10 @@ impl CellRun<'_> {
         let calls = calls.filter(|(_, label)| self.plan.labelled(label).is_some());
         let prove = |(call, label): (_, String)| {
             let own = cell.with_call(call);
-            let answer = self.prove_call(&own, &label, notes);
+            let answer = self.prove_call(&own, &label, observed);
             Ok((
                 own,
-                answer.map_err(|gap| format!("{} {gap}", own.call.name))?,
+                answer.map_err(|reason| format!("{} {reason}", own.call.name))?,
             ))
         };
         calls.map(prove).collect()
@@ -137,7 +144,7 @@ impl CellRun<'_> {
         &self,
         cell: &Cell,
         label: &str,
-        notes: &RunDiagnostics,
+        observed: &Observations,
     ) -> Result<CellAnswer, String> {
         let (call, change) = (self.call(label)?, self.call(labels::CHANGE)?);
         let is_held = self.history.annotations().any(|it| {
@@ -148,7 +155,7 @@ impl CellRun<'_> {
         if cell.phase == Phase::Held && !is_held {
             return Err("was not held during the change".to_owned());
         }
-        if cell.keeps_stream() && !notes.call_ids.is_on_kept_stream(call.number) {
+        if cell.keeps_stream() && !observed.call_ids.is_on_kept_stream(call.number) {
             return Err("came after the stream of the warm-up had ended".to_owned());
         }
         let answer = self.answer(cell, call)?;
@@ -187,7 +194,7 @@ impl CellRun<'_> {
                 let is_unavailable = ExpectedOutcome::is_unavailable(code)
                     && is_from_member(message)
                     && (lacks_quorum || message.contains("interrupted by a snapshot"));
-                match is_denial(code, message) {
+                match call.denial().is_some() {
                     true => Ok(CellAnswer::Denied),
                     false if is_unavailable || is_excused => Ok(CellAnswer::Unavailable),
                     false => Err(format!("got no decision, but {code} \"{message}\"")),
@@ -198,7 +205,7 @@ impl CellRun<'_> {
     }
 
     /// Whether the member was in its state when the calls had reached it, or had been released.
-    fn is_in_state(&self, notes: &RunDiagnostics) -> Result<bool, String> {
+    fn is_in_state(&self, observed: &Observations) -> Result<bool, String> {
         let (cell, call, change) = (
             &self.cell,
             self.call(labels::CALL)?,
@@ -219,9 +226,9 @@ impl CellRun<'_> {
         let is_first = cell.has_state_first();
         Ok(match cell.state {
             State::Leader => it.is_leader,
-            State::Follower => !it.is_leader && notes.injected_faults.is_empty(),
+            State::Follower => !it.is_leader && observed.injected_faults.is_empty(),
             State::Lagging | State::CutOff | State::Distant => {
-                it.lacks_change && !it.believes_to_lead && notes.injected_faults.contains(&0)
+                it.lacks_change && !it.believes_to_lead && observed.injected_faults.contains_key(&0)
             }
             State::Deposed => it.lacks_change && it.believes_to_lead && !it.is_leader,
             State::Restarted | State::Upgraded => {
@@ -231,7 +238,8 @@ impl CellRun<'_> {
             State::CaughtUp => it.has_change_from_snapshot,
             State::Joined => it.starts == 1 && (is_first || it.lacks_change),
             State::Lossy => {
-                notes.injected_faults.contains(&0) && !notes.ineffective_faults.contains(&0)
+                observed.injected_faults.contains_key(&0)
+                    && !observed.ineffective_faults.contains(&0)
             }
             // Root's steps have raised the alarm.
             State::NoSpace => true,
@@ -260,40 +268,7 @@ fn has_worked(outcome: &Outcome) -> bool {
     }
 }
 
-fn is_denial(code: &str, message: &str) -> bool {
-    use Refusal::{
-        AuthFailed, InvalidToken, OldRevision, PermissionDenied, UserEmpty, UserNotFound,
-    };
-    // Some of etcd's services send its internal errors, and a member ends a v2 watch without giving a reason.
-    let refusal = Refusal::from_message(&message.replacen("auth: ", "etcdserver: ", 1));
-    code == "PermissionDenied"
-        || ["auth: user not found", V2_NO_VALUE].contains(&message)
-        || matches!(
-            refusal,
-            Some(
-                UserEmpty
-                    | UserNotFound
-                    | InvalidToken
-                    | OldRevision
-                    | AuthFailed
-                    | PermissionDenied
-            )
-        )
-}
-
 /// Whether an error is a member's answer, and not that of a lost connection. The v2 API has no details for users and roles.
 fn is_from_member(message: &str) -> bool {
     message.contains("etcdserver: ") || message.starts_with("500 ")
-}
-
-impl RunDiagnostics {
-    /// Returns the number of the last call of the step of `plan` that has this label, if the step has made one.
-    pub fn call_of(&self, plan: &Plan, label: &str) -> Option<u64> {
-        let mut steps = self.steps.iter().map(|(step, _)| step);
-        let label_of =
-            |client: usize, step: usize| plan.clients[client].steps[step].when.label.as_deref();
-        steps
-            .find(|it| label_of(it.client, it.step) == Some(label))?
-            .call
-    }
 }
