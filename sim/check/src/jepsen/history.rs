@@ -253,6 +253,7 @@ fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenPars
     let events = &mut source.events;
     let initial = options.initial_value.as_deref();
     if has_rows
+        && !events.is_empty()
         && !events.iter().any(names_caller_or_resource)
         && options.model != Some(DataModel::Auth)
     {

@@ -1,7 +1,7 @@
 //! The goals of a plan's faults, stalls, windows and holds.
 
-use super::RunProof;
 use super::goal::Goal;
+use super::run_proof::RunProof;
 use crate::run::faults::kind_name;
 use crate::run::recorder::Observations;
 use crate::run::simulate::SimulatedRun;

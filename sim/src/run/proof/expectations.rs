@@ -4,8 +4,8 @@
 //! explain it, or the run lacks the timing that it may rest on. The run is then undecided, unless `explore` has chosen its
 //! schedule. The checker's properties apply in either case.
 
-use super::RunProof;
 use super::goal::Goal;
+use super::run_proof::RunProof;
 use super::step_outcome::StepOutcome;
 use gatehouse_judge::counterfactual::LostCalls;
 use gatehouse_judge::operations::{AccessEffect, access_effect};

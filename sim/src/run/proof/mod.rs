@@ -10,63 +10,20 @@ mod expectations;
 mod goal;
 mod member_state;
 mod race;
+mod run_proof;
 mod step_outcome;
 mod steps;
 
 pub use cell::CellAnswer;
 pub use goal::Goal;
+pub use run_proof::RunProof;
 
 use super::etcd_verdict::omitted_parts;
 use super::options::RunOptions;
 use super::simulate::SimulatedRun;
 use crate::run_name::is_generated;
 use gatehouse_judge::verdict::Verdict;
-use gatehouse_plans::matrix::Cell;
 use gatehouse_plans::plan::Plan;
-use std::collections::{BTreeMap, BTreeSet};
-
-/// What one run has tested.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct RunProof {
-    pub(super) tested: BTreeSet<Goal>,
-    /// The goals that the run has missed, each with the reason. It says nothing about the goals that are in neither set.
-    pub untested: BTreeMap<Goal, String>,
-    /// The answer to each call of the cell that the run has tested, beginning with the call in the cell's name.
-    pub cell_answers: Vec<(Cell, CellAnswer)>,
-    /// The expectations of steps that were not met, in words that do not depend on the timing.
-    pub unmet_expectations: BTreeSet<String>,
-    /// Whether the call of the race was allowed, if it was either allowed or denied.
-    pub(super) racing_answer: Option<bool>,
-    /// The watches that expect `ok`, and that their member has cancelled.
-    pub(super) cancelled_watches: BTreeSet<String>,
-}
-
-impl RunProof {
-    /// Returns the caller's answer, if the run has tested a cell of the matrix.
-    pub fn cell_answer(&self) -> Option<CellAnswer> {
-        self.cell_answers.first().map(|(_, answer)| *answer)
-    }
-
-    fn test(&mut self, goal: Goal) {
-        self.tested.insert(goal);
-        self.untested.remove(&goal);
-    }
-
-    fn miss(&mut self, goal: Goal, reason: impl FnOnce() -> String) {
-        if !self.tested.contains(&goal) {
-            self.untested.entry(goal).or_insert_with(reason);
-        }
-    }
-
-    fn require(&mut self, goal: Goal, is_tested: bool, reason: impl FnOnce() -> String) {
-        if is_tested {
-            self.test(goal);
-        } else {
-            self.miss(goal, reason);
-        }
-    }
-}
 
 /// Returns what `run` has tested, and its first failure: that of the simulation, an unmet expectation, or an untested goal
 /// of each run. Adds the parts that it lacks to its header.

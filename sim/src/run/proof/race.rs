@@ -1,7 +1,7 @@
 //! The goals of a plan's race: its change must decide its call.
 
-use super::RunProof;
 use super::goal::Goal;
+use super::run_proof::RunProof;
 use super::step_outcome::{StepOutcome, tested_removals};
 use gatehouse_judge::counterfactual::TestedRemovals;
 use gatehouse_judge::operations::{AccessEffect, access_effect};

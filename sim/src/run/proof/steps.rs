@@ -1,8 +1,8 @@
 //! The goals of the clients' steps, apart from their `expect`. A mistake in a step leaves every response correct, so only
 //! these goals show that a plan does not test what its author meant.
 
-use super::RunProof;
 use super::goal::Goal;
+use super::run_proof::RunProof;
 use super::step_outcome::StepOutcome;
 use gatehouse_judge::counterfactual::TestedRemovals;
 use gatehouse_judge::operations::{AccessEffect, access_effect};
