@@ -35,20 +35,12 @@ pub(crate) fn execute(
         true => absent_bugs().count(),
         false => 0,
     };
-    let note_absent = || {
-        if absent > 0 {
-            let _ = writeln!(
-                io::stderr(),
-                "note: `cargo mutate sim bugs` has {absent} more planted bugs"
-            );
-        }
-    };
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
     }
     if bugs_args.list {
         bugs.iter().try_for_each(|bug| describe(*bug, args, out))?;
-        note_absent();
+        note_absent(absent);
         return Ok(ExitStatus::Success);
     }
     let mut scenarios = scenarios::with_built_in();
@@ -77,17 +69,15 @@ pub(crate) fn execute(
         }
         match args.format {
             OutputFormat::Json => json_line(out, &line)?,
-            OutputFormat::Text => writeln!(out, "{}", format_row(&line, args))?,
-        }
-        for run in line
-            .false_shows
-            .iter()
-            .filter(|_| args.format == OutputFormat::Text)
-        {
-            writeln!(
-                out,
-                "    NOT FOUND by {run}, whose plan lists it in `shows`"
-            )?;
+            OutputFormat::Text => {
+                writeln!(out, "{}", format_row(&line, args))?;
+                for run in &line.false_shows {
+                    writeln!(
+                        out,
+                        "    NOT FOUND by {run}, whose plan lists it in `shows`"
+                    )?;
+                }
+            }
         }
         false_shows += line.false_shows.len();
         // Flush each row, because the next search takes a while.
@@ -107,12 +97,21 @@ pub(crate) fn execute(
         exit = exit.worse(ExitStatus::Undecided);
         totals = format!("interrupted after {searched} of {total} searches; {totals}");
     }
-    note_absent();
+    note_absent(absent);
     let word = verdict_word(exit, exit == ExitStatus::Violation);
     if args.format == OutputFormat::Text {
         writeln!(out, "{word}: {totals}")?;
     }
     Ok(exit)
+}
+
+fn note_absent(count: usize) {
+    if count > 0 {
+        let _ = writeln!(
+            io::stderr(),
+            "note: `cargo mutate sim bugs` has {count} more planted bugs"
+        );
+    }
 }
 
 fn print_seeds_needed(mut counts: Vec<usize>, out: &mut impl Write) -> io::Result<()> {

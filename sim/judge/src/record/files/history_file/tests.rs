@@ -98,7 +98,7 @@ fn client_events() -> Vec<HistoryEventKind> {
     ]
 }
 
-fn member_events() -> Vec<HistoryEventKind> {
+fn applied_events() -> Vec<HistoryEventKind> {
     let login = EntryAppliedEvent {
         member: 1,
         index: 3,
@@ -139,6 +139,11 @@ fn member_events() -> Vec<HistoryEventKind> {
         HistoryEventKind::Applied(Box::new(login)),
         HistoryEventKind::Applied(Box::new(expiry)),
         HistoryEventKind::Applied(Box::new(compaction)),
+    ]
+}
+
+fn member_events() -> Vec<HistoryEventKind> {
+    vec![
         HistoryEventKind::Proposed {
             member: 1,
             call: u64::MAX,
@@ -347,6 +352,7 @@ fn saved_history_loads_unchanged() {
     };
     let kinds = [
         client_events(),
+        applied_events(),
         member_events(),
         snapshot_events(),
         message_events(),
