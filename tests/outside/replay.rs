@@ -59,6 +59,18 @@ fn watch_channel() {
     });
 }
 
+#[test]
+fn hashbrown_map() {
+    with_client(async |mut client| {
+        for key in hashbrown::HashSet::<u64>::from_iter(0..20) {
+            client.put(key.to_string(), "", None).await.unwrap();
+            for _ in 0..key % 3 {
+                client.get("a", None).await.unwrap();
+            }
+        }
+    });
+}
+
 fn fingerprints(test: &str, seed: Option<u64>) -> Vec<String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([test, "--exact", "--nocapture", "--quiet"]);
@@ -72,7 +84,12 @@ fn fingerprints(test: &str, seed: Option<u64>) -> Vec<String> {
 
 #[test]
 fn each_seed_gives_the_same_run_in_a_batch_and_alone() {
-    for test in ["plain_select", "biased_select", "watch_channel"] {
+    for test in [
+        "plain_select",
+        "biased_select",
+        "watch_channel",
+        "hashbrown_map",
+    ] {
         let alone = Vec::from_iter((1..=SEEDS).flat_map(|seed| fingerprints(test, Some(seed))));
         assert_eq!(alone.len() as u64, SEEDS, "{test}");
         assert_eq!(fingerprints(test, None), alone, "{test}");

@@ -21,6 +21,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_millis(200);
 /// Upper bound on the bytes that a token takes in a log entry.
 const TOKEN_BYTES: usize = 80;
 
+#[derive(Clone)]
 pub(crate) struct Admin {
     pub(crate) progress: SharedProgress,
     pub(crate) max_request_bytes: usize,
@@ -53,6 +54,10 @@ impl Admin {
         while has_lagging_member() && Instant::now() < end {
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    pub(crate) fn has_tokens(&self) -> bool {
+        !self.progress.lock().tokens.is_empty()
     }
 
     /// Expires the simple tokens that exist now.

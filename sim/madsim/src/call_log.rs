@@ -1,14 +1,15 @@
 //! Records in the timeline how a client's calls fail. It runs in the client, because a member learns nothing of a call
 //! that is lost or times out.
 
+use crate::call_faults::{self, Call};
 use crate::timeline;
 use gatehouse::pb::etcdserverpb::WatchResponse;
 use gatehouse::platform::Channel;
 use http_body_util::BodyExt as _;
 use prost::Message as _;
+use std::ffi::CStr;
 use tonic::body::Body;
 use tonic::{Code, Status};
-use tower::ServiceExt as _;
 
 struct Unanswered<'a>(&'a str);
 
@@ -30,15 +31,33 @@ pub(crate) fn rpc_name(request: &http::Request<Body>) -> &str {
     request.uri().path().rsplit('/').next().unwrap_or_default()
 }
 
+/// Returns the name of the madsim node that runs the current task.
+#[expect(
+    unsafe_code,
+    reason = "madsim tells the name only through libc's `gethostname`"
+)]
+pub(crate) fn machine_name() -> String {
+    let mut name = [0_u8; 256];
+    // SAFETY: the buffer is longer than the length passed.
+    unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len() - 1) };
+    let name = CStr::from_bytes_until_nul(&name).unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
 /// Sends `request` to the member at `address` through `channel`, and records any failure.
 pub(crate) async fn send(
     address: String,
     channel: Channel,
     request: http::Request<Body>,
 ) -> Result<http::Response<Body>, Status> {
-    let rpc = rpc_name(&request);
-    let (call, is_watch) = (format!("{rpc} at {address}"), rpc == "Watch");
-    let response = record_if_dropped(&call, channel.oneshot(request)).await;
+    let call = Call {
+        machine: machine_name(),
+        method: rpc_name(&request).to_owned(),
+        address,
+    };
+    let (name, is_watch) = (call.to_string(), call.method == "Watch");
+    let (answer, call) = (call_faults::send(call, channel, request), name);
+    let response = record_if_dropped(&call, answer).await;
     let response = response.inspect_err(|status| record_status(&call, status))?;
     record_headers(&call, response.headers());
     let (broken_call, mut unread) = (call.clone(), Vec::new());

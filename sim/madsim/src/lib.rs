@@ -19,8 +19,8 @@
 //! With the feature `etcd-client`, `client::connect` replaces that crate's `Client::connect`, which panics in a
 //! simulation with "there is no reactor running". Gatehouse's own simulator builds its members on [`Machine`].
 //!
-//! The build of `etcd-client` needs `protoc` (Debian: `protobuf-compiler`). Put it in `PATH`, because raft-rs does not
-//! build in your crate if `PROTOC` names a release after 3.
+//! The build of `etcd-client` needs `protoc` (Debian: `protobuf-compiler` and `libprotobuf-dev`). Put it in `PATH`,
+//! because raft-rs does not build in your crate if `PROTOC` names a release after 3.
 //!
 //! A cluster also runs under `#[madsim::test]` or a madsim `Runtime`. Those run all seeds in one process, where a seed
 //! of a batch may not replay alone, and they print no report.
@@ -31,7 +31,7 @@
 //!
 //! | method | effect |
 //! |---|---|
-//! | `inject_faults` | injects seeded crashes, pauses, partitions and lost tokens for a while, and then heals them |
+//! | `inject_faults` | injects seeded faults into the members and into the calls of clients for a while, and then heals them |
 //! | `grant_role`, `revoke_role`, `change_password` | change a user's access |
 //! | `expire_tokens` | invalidates all simple tokens |
 //! | `kill`, `restart` | `kill` cuts a member's power, so unsynced writes may be lost, wholly or in part. `restart` boots the member again from the data on its disk |
@@ -82,19 +82,23 @@
 extern crate simulated_tokio as tokio;
 
 mod admin;
+mod call_faults;
 mod call_log;
 #[cfg(feature = "etcd-client")]
 pub mod client;
 mod cluster;
 mod failover;
+mod fault_selection;
 mod flags;
 #[doc(hidden)]
 pub mod logging;
 mod machine;
 mod members;
+mod needed_faults;
 mod nemesis;
 mod progress;
 mod repeat_command;
+mod seed_process;
 mod seeds;
 mod settings;
 pub mod syscall_shim;

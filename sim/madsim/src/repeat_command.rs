@@ -1,5 +1,6 @@
 //! Builds the shell command that repeats one seed of a test.
 
+use crate::fault_selection::FAULTS;
 use std::collections::BTreeMap;
 use std::env;
 use std::os::unix::process::parent_id;
@@ -13,7 +14,8 @@ pub(crate) const STALL_LIMIT: &str = "GATEHOUSE_MADSIM_STALL_LIMIT";
 
 /// Name prefixes of the other variables that affect the build or the run. `CARGO_` alone would also print the tokens
 /// of registries.
-const VARIABLES: [&str; 10] = [
+const VARIABLES: [&str; 11] = [
+    FAULTS,
     STALL_LIMIT,
     "MADSIM_TEST_CONFIG",
     "MADSIM_TEST_TIME_LIMIT",
@@ -26,9 +28,11 @@ const VARIABLES: [&str; 10] = [
     "RUSTFLAGS",
 ];
 
-pub(crate) fn repeat_command(test: &str, seed: u64) -> String {
+/// `faults` replaces the value of [`FAULTS`].
+pub(crate) fn repeat_command(test: &str, seed: u64, faults: Option<&str>) -> String {
     let quote = |word: &str| shlex::try_quote(word).unwrap_or_default().into_owned();
-    let variables = BTreeMap::from_iter(env::vars_os());
+    let mut variables = BTreeMap::from_iter(env::vars_os());
+    variables.extend(faults.map(|faults| (FAULTS.into(), faults.into())));
     let variables = variables.iter().filter_map(|(name, value)| {
         let (name, value) = (name.to_str()?, value.to_str()?);
         let has_effect = VARIABLES.iter().any(|prefix| name.starts_with(prefix));

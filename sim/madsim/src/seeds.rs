@@ -4,15 +4,16 @@
 //! other crates have such state too, so a run would depend on the runs before it. The test's program is therefore
 //! started again for each seed, and runs only this test.
 
+use crate::fault_selection::{self, FAULTS};
 use crate::repeat_command::{SEED, STALL_LIMIT, repeat_command};
-use crate::{logging, syscall_shim, timeline};
+use crate::seed_process::{CALL, Failure, PASSED, REPORT_HEADING, RunResult, Simulation};
+use crate::{logging, needed_faults, syscall_shim, timeline};
 use madsim::runtime::{Builder, Runtime};
 use madsim::time::TimeHandle;
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::io::{self, Read as _};
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -20,12 +21,6 @@ use std::{env, thread};
 use tracing::Level;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
-
-/// Variable that tells the process of a seed which of the test's calls of [`simulate`] it runs.
-const CALL: &str = "GATEHOUSE_MADSIM_CALL";
-
-/// Exit code of a seed that has passed. The test harness also exits with 0 if it has run nothing.
-const PASSED: i32 = 77;
 
 /// Default limit of simulated time. Heartbeats never end, so madsim cannot notice that a test waits for ever.
 const TIME_LIMIT: Duration = Duration::from_hours(1);
@@ -57,12 +52,14 @@ thread_local! {
 /// | `MADSIM_TEST_TIME_LIMIT` | the simulated seconds after which a seed fails; by default 3600 |
 /// | `MADSIM_TEST_CHECK_DETERMINISM` | runs each seed twice, and compares the output and the final time |
 /// | `MADSIM_TEST_CONFIG` | madsim's configuration file |
+/// | `GATEHOUSE_MADSIM_FAULTS` | the only faults that `inject_faults` causes, as a failure prints them |
 /// | `GATEHOUSE_MADSIM_STALL_LIMIT` | the real seconds after which a task that never yields fails its seed; by default 30 |
 /// | `RUST_LOG` | prints a log, such as `debug`. It omits h2 and hyper unless it names them |
 ///
 /// # Panics
-/// Panics if a seed fails. The message has the output of the first such seed, its last faults, changes of access and
-/// failed calls, and the command that repeats it.
+/// Panics if a seed fails. The first such seed then runs again for up to a minute, to leave out the injected faults that
+/// the failure does not need. The message has the output of the reduced run, its last faults, changes of
+/// access and failed calls, and the command that repeats it.
 #[track_caller]
 #[expect(clippy::print_stdout, reason = "the test harness captures the output")]
 pub fn simulate(seeds: u64, test: impl AsyncFnOnce() + Send + 'static) {
@@ -83,33 +80,64 @@ pub fn simulate(seeds: u64, test: impl AsyncFnOnce() + Send + 'static) {
     assert!(count > 0, "a test needs at least one seed");
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
     let jobs = number("MADSIM_TEST_JOBS").unwrap_or(cores).clamp(1, count);
+    let simulation = Simulation {
+        test: name,
+        call: &call,
+    };
     let runs = run_batch(first.unwrap_or(1), count, jobs, |seed| {
-        let run = || {
-            run_process(name, &call, seed)
-                .unwrap_or_else(|error| Err(format!("cannot start the test: {error}")))
-        };
-        let output = run()?;
-        match settings.check.then(run) {
-            Some(Ok(again) | Err(again)) if again != output => {
-                Err(format!("{output}but a second run differs:\n{again}"))
+        let output = simulation.run(seed, None, None)?;
+        match settings.check.then(|| simulation.run(seed, None, None)) {
+            Some(Ok(again) | Err(Failure { output: again, .. })) if again != output => {
+                let both = format!("{output}but a second run differs:\n{again}");
+                Err(Failure::without_faults(both))
             }
             _ => Ok(output),
         }
     });
-    if let Some((seed, Err(output))) = runs.iter().find(|(_, run)| run.is_err()) {
-        let command = repeat_command(name, *seed);
-        panic!("{output}\nseed {seed} failed. To repeat it:\n{command}");
+    let mut outputs = String::new();
+    for (seed, run) in runs {
+        match run {
+            Ok(output) => outputs += &output,
+            Err(failure) => panic!("{}", explain(&simulation, seed, failure)),
+        }
     }
-    print!("{}", String::from_iter(runs.into_values().flatten()));
+    print!("{outputs}");
+}
+
+/// Returns the message for the `failure` of `seed`, after it has reduced the faults and tried the command.
+fn explain(simulation: &Simulation<'_>, seed: u64, mut failure: Failure) -> String {
+    let (total, mut selection, mut message) = (failure.faults.len(), None, String::new());
+    if total > 0 && env::var_os(FAULTS).is_none() {
+        let needed = needed_faults::search(failure, |faults, limit| {
+            simulation.run(seed, Some(faults), Some(limit))
+        });
+        (failure, selection) = (needed.failure, needed.selection);
+        let count = failure.faults.len();
+        message = format!(
+            "The seed failed with {total} injected faults, and the run below has {count}. "
+        );
+        message += if needed.has_timed_out {
+            "There was no time to leave out more.\n"
+        } else {
+            "No more can be left out.\n"
+        };
+    }
+    message += &failure.output;
+    let again = simulation.run(seed, selection.as_deref(), None);
+    if !again
+        .is_err_and(|it| it.location() == failure.location() && it.report() == failure.report())
+    {
+        message += "\nA second run of this seed differs, so the command may not repeat the failure. Look for threads, files, \
+                    or hash tables that depend on addresses.";
+    }
+    let command = repeat_command(simulation.test, seed, selection.as_deref());
+    format!("{message}\nseed {seed} failed. To repeat it:\n{command}")
 }
 
 fn number(variable: &str) -> Option<u64> {
     let number = env::var(variable).ok()?.parse();
     Some(number.unwrap_or_else(|error| panic!("invalid {variable}: {error}")))
 }
-
-/// The output of a seed, as an error if the seed has failed.
-type RunResult = Result<String, String>;
 
 /// Runs seeds in ascending order until one fails. So the lowest failing seed does not depend on `jobs`.
 fn run_batch(
@@ -141,39 +169,11 @@ fn run_batch(
     })
 }
 
-fn run_process(name: &str, call: &str, seed: u64) -> io::Result<RunResult> {
-    let (mut reader, writer) = io::pipe()?;
-    let mut process = Command::new(env::current_exe()?)
-        .args([
-            name,
-            "--exact",
-            "--include-ignored",
-            "--nocapture",
-            "--quiet",
-        ])
-        .env(CALL, call)
-        .env(SEED, seed.to_string())
-        .stdin(Stdio::null())
-        .stdout(writer.try_clone()?)
-        .stderr(writer)
-        .spawn()?;
-    let mut output = Vec::new();
-    reader.read_to_end(&mut output)?;
-    let output = String::from_utf8_lossy(&output).replacen("\nrunning 1 test\n", "", 1);
-    let status = process.wait()?;
-    Ok(match status.code() {
-        Some(PASSED) => Ok(output),
-        Some(1) => Err(output),
-        _ => Err(format!(
-            "{output}the process did not finish the simulation ({status})\n"
-        )),
-    })
-}
-
 /// Runs one seed, and ends the process.
 fn run_here(settings: Builder, test: impl AsyncFnOnce() + Send + 'static) -> ! {
     static TIME: OnceLock<TimeHandle> = OnceLock::new();
     syscall_shim::install();
+    fault_selection::read_from_env();
     let stall_limit = number(STALL_LIMIT).unwrap_or(STALL_SECONDS);
     // The subscriber's hash tables would affect the run if its thread created them.
     let log = env::var("RUST_LOG").ok().map(|directives| log(&directives));
@@ -220,9 +220,8 @@ fn run_here(settings: Builder, test: impl AsyncFnOnce() + Send + 'static) -> ! {
 /// Prints the report, and ends the process.
 fn fail(now: Duration) -> ! {
     let (report, seconds) = (timeline::report(), now.as_secs_f64());
-    eprintln!(
-        "\nThe last faults and changes of access, and (indented) calls:\n{report}{seconds:9.3} s  the test fails"
-    );
+    eprintln!("\n{REPORT_HEADING}, and (indented) calls:\n{report}{seconds:9.3} s  the test fails");
+    eprintln!("{FAULTS}={}", fault_selection::injected());
     std::process::exit(1)
 }
 

@@ -251,7 +251,7 @@ fn report_lists_faults_changes_and_failed_calls_in_order_and_no_secret() {
         "{report}"
     );
     for line in [
-        " s      Watch at 10.79.0.1:2379 was created",
+        " s      test: Watch at 10.79.0.1:2379 was created",
         " s  revoke role writer from user app",
         "Watch at 10.79.0.1:2379 was cancelled: ",
         "permission denied",
@@ -505,7 +505,7 @@ fn injected_faults_hit_members_and_tokens_and_are_healed() {
         let mut seen = BTreeSet::new();
         while !faults.is_finished() {
             for member in 1..=3 {
-                let mut client = KvClient::new(etcd.channel_to(member));
+                let mut client = KvClient::new(etcd.tonic_channel_to(member));
                 let answer = timeout(SECOND / 5, client.range(pb::RangeRequest::default())).await;
                 let is_refused = answer.is_ok_and(|answer| {
                     answer.is_err_and(|status| status.code() == Code::Unavailable)
