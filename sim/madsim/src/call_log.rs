@@ -50,13 +50,14 @@ pub(crate) async fn send(
     channel: Channel,
     request: http::Request<Body>,
 ) -> Result<http::Response<Body>, Status> {
-    let call = Call {
+    let details = Call {
         machine: machine_name(),
         method: rpc_name(&request).to_owned(),
         address,
     };
-    let (name, is_watch) = (call.to_string(), call.method == "Watch");
-    let (answer, call) = (call_faults::send(call, channel, request), name);
+    let call = details.to_string();
+    let is_watch = details.method == "Watch";
+    let answer = call_faults::send(details, channel, request);
     let response = record_if_dropped(&call, answer).await;
     let response = response.inspect_err(|status| record_status(&call, status))?;
     record_headers(&call, response.headers());

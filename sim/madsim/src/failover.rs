@@ -77,7 +77,8 @@ impl Failover {
         self,
         request: http::Request<Body>,
     ) -> Result<http::Response<Body>, Status> {
-        let (machine, method) = (call_log::machine_name(), call_log::rpc_name(&request));
+        let machine = call_log::machine_name();
+        let method = call_log::rpc_name(&request);
         let call = format!("{machine}: {method} (not sent yet)");
         let Endpoint { address, channel } =
             call_log::record_if_dropped(&call, self.select()).await?;

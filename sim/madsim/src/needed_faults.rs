@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 /// Real time after which the search stops.
 const SEARCH_TIME: Duration = Duration::from_mins(1);
 
-/// Number of faults that most mistakes need at most.
-const FEW: usize = 3;
+/// Highest number of periods whose faults are tried alone.
+const PERIODS: usize = 16;
 
 pub(crate) struct NeededFaults {
     /// The last run that has failed in the same place as the first.
@@ -38,22 +38,19 @@ pub(crate) fn search(failure: Failure, run: impl Fn(&str, Duration) -> RunResult
         }
         false
     };
-    // A fault of a member shifts all later calls by seconds, so a failure that follows it often needs the earlier ones too.
-    // Without them, the faults of calls hit other calls, and usually show the same mistake.
+    // Each fault shifts the later calls, so a failure late in a run often needs many earlier faults by chance. The faults of
+    // calls in a short period hit other calls, but usually show the same mistake.
     let slots = needed.failure.faults.iter().filter_map(|id| slot_of(id));
     let slots = Vec::from_iter((0..=slots.max().unwrap_or(0)).map(|it| it.to_string()));
-    fails_with(&mut needed, &slots);
-    let faults = needed.failure.faults.clone();
-    reduce(faults, |it| fails_with(&mut needed, it));
-    // A service may recover from its mistake at the next fault. The faults that remain then only keep the mistake for
-    // the end of the test, while a few earlier ones would show it alone.
-    if needed.failure.faults.len() > FEW {
-        let mut periods = slots.windows(3).step_by(2);
-        if periods.any(|it| fails_with(&mut needed, it)) {
-            let faults = needed.failure.faults.clone();
-            reduce(faults, |it| fails_with(&mut needed, it));
+    let step = slots.len().div_ceil(PERIODS).max(2);
+    let periods = slots.windows(step + 1).step_by(step);
+    for period in periods.chain([slots.as_slice()]) {
+        if fails_with(&mut needed, period) {
+            break;
         }
     }
+    let faults = needed.failure.faults.clone();
+    reduce(faults, |it| fails_with(&mut needed, it));
     needed.has_timed_out = Instant::now() > end;
     needed
 }
@@ -62,7 +59,8 @@ pub(crate) fn search(failure: Failure, run: impl Fn(&str, Duration) -> RunResult
 fn reduce(mut items: Vec<String>, mut fails: impl FnMut(&[String]) -> bool) {
     let mut size = items.len();
     loop {
-        let (before, mut start) = (items.len(), 0);
+        let before = items.len();
+        let mut start = 0;
         while start < items.len() {
             let rest = [&items[..start], &items[items.len().min(start + size)..]].concat();
             if fails(&rest) {

@@ -34,7 +34,8 @@ impl Members {
     /// pauses and partitions that the test has caused, and restarts a member that a disk error has stopped. It does not
     /// heal disks or clocks, and a call that is dropped early leaves its current fault in place.
     pub async fn inject_faults(&self, duration: Duration) {
-        let (mut rng, end) = (self.fault_rng(), Instant::now() + duration);
+        let mut rng = self.fault_rng();
+        let end = Instant::now() + duration;
         let addresses = self.numbers().map(|it| client_address(self.address(it)));
         let calls = CallFaults::start(rng.fork(), end, addresses.collect(), self.admin.clone());
         self.heal();
@@ -59,7 +60,8 @@ impl Members {
                 self.expire_tokens().await;
             }
             let fault = FAULTS[rng.usize(..FAULTS.len())];
-            let (hits_all, target) = (rng.u8(..5) == 0, rng.u64(self.numbers()));
+            let hits_all = rng.u8(..5) == 0;
+            let target = rng.u64(self.numbers());
             let is_injected = admit("member", None, place);
             if is_injected {
                 let targets = self.numbers().filter(|it| hits_all || *it == target);

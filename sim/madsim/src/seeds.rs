@@ -106,7 +106,9 @@ pub fn simulate(seeds: u64, test: impl AsyncFnOnce() + Send + 'static) {
 
 /// Returns the message for the `failure` of `seed`, after it has reduced the faults and tried the command.
 fn explain(simulation: &Simulation<'_>, seed: u64, mut failure: Failure) -> String {
-    let (total, mut selection, mut message) = (failure.faults.len(), None, String::new());
+    let total = failure.faults.len();
+    let mut selection = None;
+    let mut message = String::new();
     if total > 0 && env::var_os(FAULTS).is_none() {
         let needed = needed_faults::search(failure, |faults, limit| {
             simulation.run(seed, Some(faults), Some(limit))

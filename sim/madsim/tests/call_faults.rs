@@ -152,7 +152,8 @@ async fn follow(channel: Channel, count: &AtomicUsize, from_now: bool) -> Result
 async fn cache_has_every_key(has_mistake: bool) {
     let etcd = Cluster::new(1).start(&Handle::current()).await;
     let count = Arc::new(AtomicUsize::new(0));
-    let (channel, own_count) = (channel_to(&etcd), Arc::clone(&count));
+    let channel = channel_to(&etcd);
+    let own_count = Arc::clone(&count);
     tokio::spawn(async move {
         let mut from_now = false;
         loop {
@@ -205,7 +206,8 @@ fn correct_services_pass() {
 fn stream_ends_while_its_member_works() {
     let message = failure(async || {
         let etcd = Cluster::new(1).start(&Handle::current()).await;
-        let (channel, count) = (channel_to(&etcd), AtomicUsize::new(0));
+        let channel = channel_to(&etcd);
+        let count = AtomicUsize::new(0);
         tokio::spawn(async move {
             let _ = follow(channel.clone(), &count, false).await;
             let answer = timeout(SECOND / 10, read_all(channel)).await;
@@ -222,7 +224,8 @@ fn stream_ends_while_its_member_works() {
 fn ended_streams_stop_sending_and_count_as_one_fault() {
     let message = failure(async || {
         let etcd = Cluster::new(1).start(&Handle::current()).await;
-        let (mut leases, mut streams) = (LeaseClient::new(channel_to(&etcd)), Vec::new());
+        let mut leases = LeaseClient::new(channel_to(&etcd));
+        let mut streams = Vec::new();
         let grant = pb::LeaseGrantRequest { ttl: 20, id: 1 };
         leases.lease_grant(grant).await.unwrap();
         for _ in 0..4 {
@@ -271,7 +274,9 @@ fn token_can_expire_between_a_login_and_the_next_call() {
         let work = async move {
             for _ in 0..30 {
                 sleep(2 * SECOND).await;
-                let (start, name, password) = (Instant::now(), "root".into(), "secret".into());
+                let start = Instant::now();
+                let name = "root".into();
+                let password = "secret".into();
                 let mut auth = AuthClient::new(channel.clone());
                 let login = auth.authenticate(pb::AuthenticateRequest { name, password });
                 let Ok(login) = login.await else { continue };
@@ -292,7 +297,8 @@ fn token_can_expire_between_a_login_and_the_next_call() {
 fn faults_are_left_out_only_while_the_test_fails_in_the_same_place() {
     let message = failure(async || {
         let etcd = Cluster::new(1).start(&Handle::current()).await;
-        let (channel, errors) = (channel_to(&etcd), Arc::new(Mutex::new(Vec::new())));
+        let channel = channel_to(&etcd);
+        let errors = Arc::new(Mutex::new(Vec::new()));
         let own_errors = Arc::clone(&errors);
         let work = async move {
             for _ in 0..60 {

@@ -309,7 +309,8 @@ fn build_calls(
     has_versions: bool,
     options: &CheckOptions,
 ) -> Result<Box<dyn TypeErasedHistoryAndModel>, JepsenParseError> {
-    let (text, events) = (source.text, &source.events);
+    let text = source.text;
+    let events = &source.events;
     let registers = RegisterEventDecoder(source.format);
     let register = initial_register(model, options.initial_value.as_deref())?;
     Ok(match model {

@@ -19,8 +19,10 @@ pub(super) fn sort_by_time(
 ) -> Result<Option<JepsenParseError>, JepsenParseError> {
     // The place in the order of each process's last event, and that event.
     let mut last: BTreeMap<&str, ((i128, bool), &JepsenEvent<'_>)> = BTreeMap::new();
-    let (mut keys, mut shortest) = (Vec::new(), None);
-    let (mut latest, mut inversions) = (None, Vec::new());
+    let mut keys = Vec::new();
+    let mut shortest = None;
+    let mut latest = None;
+    let mut inversions = Vec::new();
     for event in events.iter() {
         let own = last.get(event.process.as_ref()).copied();
         // An event without a time stays behind the line before it.

@@ -115,10 +115,8 @@ struct Denial<'c, 'h> {
 
 impl<'c, 'h> Denial<'c, 'h> {
     fn of(call: &'c ClientCall<'h>, timeline: &Timeline<'_>) -> Option<Self> {
-        let (error, watched) = (
-            call.denial(),
-            call.reply().and_then(|it| it.watched.as_ref()),
-        );
+        let error = call.denial();
+        let watched = call.reply().and_then(|it| it.watched.as_ref());
         let has_failed = watched.is_some_and(|it| !it.left && it.ended.is_none())
             && timeline.has_snapshot_during(call);
         (error.is_some() || has_failed).then(|| Denial {
@@ -314,7 +312,8 @@ fn allows(rights: &[Right<'_>], user: &str, op: &Op) -> bool {
             is_write,
         } => {
             let kind = [GrantKind::Read, GrantKind::Write][usize::from(is_write)];
-            let (key, range_end) = (key.into(), range_end.into());
+            let key = key.into();
+            let range_end = range_end.into();
             let grant = Grant {
                 kind,
                 key,

@@ -96,7 +96,8 @@ impl<'h> Rights<'h> {
             let read = read.iter().map(|key| both_kinds(role, key, "")[0]);
             Vec::from_iter(read.chain(write.iter().map(|key| both_kinds(role, key, "")[1])))
         };
-        let (mut granted, mut ended) = (Vec::new(), Vec::new());
+        let mut granted = Vec::new();
+        let mut ended = Vec::new();
         match ask {
             V2Ask::Enable {} => {
                 self.enable(call);
@@ -115,7 +116,8 @@ impl<'h> Rights<'h> {
                     self.set_password(call, event, name, password);
                 }
                 granted = roles_of(name, roles);
-                let (user, role) = (name.as_str(), "root");
+                let user = name.as_str();
+                let role = "root";
                 granted.extend((user == role).then_some(Right::Role { user, role }));
             }
             V2Ask::UserDelete { name } => self.delete_user(call, event, name),
