@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const SEARCH_TIME: Duration = Duration::from_mins(1);
 
 /// Highest number of periods whose faults are tried alone.
-const PERIODS: usize = 16;
+const PERIODS: usize = 32;
 
 pub(crate) struct NeededFaults {
     /// The last run that has failed in the same place as the first.
