@@ -50,7 +50,6 @@ thread_local! {
     static STREAMS: RefCell<Vec<OpenStream>> = const { RefCell::new(Vec::new()) };
 }
 
-#[derive(Clone)]
 pub(crate) struct Call {
     pub(crate) machine: String,
     pub(crate) method: String,

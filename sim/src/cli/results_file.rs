@@ -137,7 +137,8 @@ impl ResultsFile {
     pub(crate) fn read(path: &Path) -> io::Result<Results> {
         let mut results = Results::default();
         let mut lines = BufReader::new(File::open(path).map_err(with_path(path))?);
-        let (mut line, mut number) = (Vec::new(), 0);
+        let mut line = Vec::new();
+        let mut number = 0;
         while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
             number += 1;
             match serde_json::from_slice(&line) {

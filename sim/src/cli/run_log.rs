@@ -92,7 +92,8 @@ pub(crate) fn has_edited_source(run: &StoredRunResult) -> bool {
 pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
     // The plan hash of the latest run of each plan file, and of each history.
     let (mut current_plans, mut stored_plans) = (BTreeMap::new(), BTreeMap::new());
-    let (mut latest, mut replaced_elsewhere) = (BTreeMap::new(), BTreeSet::new());
+    let mut latest = BTreeMap::new();
+    let mut replaced_elsewhere = BTreeSet::new();
     for run in results(directory)? {
         let run = run?;
         let history = run.history_name().map(ToOwned::to_owned);

@@ -100,7 +100,8 @@ impl FinishedRun {
     /// Returns the number of calls that a member allowed or rejected while authentication was on.
     pub fn auth_decisions(&self) -> u64 {
         // The v2 API has its own setting.
-        let (mut is_on, mut count) = ([false; 2], 0);
+        let mut is_on = [false; 2];
+        let mut count = 0;
         for call in gatehouse_judge::calls::in_order(&self.history) {
             let is_on = &mut is_on[usize::from(matches!(call.op, Op::V2 { .. }))];
             let is_answered = call

@@ -49,7 +49,8 @@ pub enum Search {
 impl PlanProof {
     /// Adds a run of the plan.
     pub fn add(&mut self, run: &FinishedRun) {
-        let (proof, omitted) = (&run.proof, &run.history.header.omitted);
+        let proof = &run.proof;
+        let omitted = &run.history.header.omitted;
         self.runs += 1;
         self.fails_without_bug |= run.fails_without_bug;
         self.tested.extend(&proof.tested);
@@ -108,7 +109,8 @@ impl PlanProof {
     /// Returns a line for each cancelled watch and tolerated behaviour, and one if a planted bug is wrongly suspected.
     pub fn notes(&self) -> impl Iterator<Item = String> {
         let cancelled = self.cancelled_watches.iter().map(|(watch, runs)| {
-            let (watch, all) = (one_line(watch), self.runs);
+            let watch = one_line(watch);
+            let all = self.runs;
             format!(
                 "{watch} in {runs} of {all} runs; to forbid that, expect \"open\" instead of \"ok\""
             )

@@ -75,7 +75,8 @@ pub(super) fn prove(plan: &Plan, missed: &[MissedPart], run: &SimulatedRun, proo
 pub(super) fn ineffective_hold(plan: &Plan, observed: &Observations) -> Option<String> {
     let (position, problem) = observed.ineffective_holds.first_key_value()?;
     let hold = &plan.race.holds[*position];
-    let (step, place) = (&hold.step, hold.at.name());
+    let step = &hold.step;
+    let place = hold.at.name();
     Some(format!("the hold of \"{step}\" at {place} {problem}"))
 }
 

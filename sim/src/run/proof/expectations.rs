@@ -31,7 +31,8 @@ pub(super) fn check(
     let lost = LazyCell::new(|| LostCalls::of(history));
     let has_lost_call = LazyCell::new(|| calls::in_order(history).any(|call| call.is_lost()));
     let sessions = LazyCell::new(|| stored_sessions(plan));
-    let (mut verdict, mut unmet) = (Verdict::ok(), BTreeSet::new());
+    let mut verdict = Verdict::ok();
+    let mut unmet = BTreeSet::new();
     for it in steps {
         let Some(expected) = it.step.when.expect else {
             continue;
@@ -216,7 +217,8 @@ fn unexpected_cancellation(plan: &Plan, it: &StepOutcome<'_>) -> Option<String> 
 
 fn violation(it: &StepOutcome<'_>, expected: ExpectedOutcome, proof: &mut RunProof) -> Verdict {
     let client = it.call.map_or("", |call| call.client);
-    let (call, number) = (it.number, it.position.1 + 1);
+    let call = it.number;
+    let number = it.position.1 + 1;
     let op = words::describe_op(&it.step.op);
     let expects = format!("expects the outcome \"{}\" for {op}", expected.name());
     let unmet = format!("step {number} of client \"{client}\" {expects}");

@@ -28,7 +28,8 @@ pub(super) fn prove(
     let [Some(call), Some(change)] = outcomes else {
         return;
     };
-    let (call_label, change_label) = (race.call.label, race.change.label);
+    let call_label = race.call.label;
+    let change_label = race.change.label;
     let expects_success =
         (call.step.when.expect).map(|it| matches!(it, ExpectedOutcome::Ok | ExpectedOutcome::Open));
     let is_allowed = call.is_allowed() == Some(true);

@@ -47,7 +47,8 @@ pub(crate) fn execute(
     scenarios.retain(|it| args.adapted(&it.plan).is_ok());
     let seed = bugs_args.seeds.given().map_or(1, |it| *it.start());
     let slice = LazyCell::new(|| matrix::slice(seed));
-    let (mut exit, mut false_shows) = (ExitStatus::Success, 0);
+    let mut exit = ExitStatus::Success;
+    let mut false_shows = 0;
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     let (interrupt, mut searched) = (InterruptFlag::install()?, 0);
     for bug in bugs.into_iter().take_while(|_| !interrupt.is_set()) {

@@ -27,7 +27,8 @@ pub(super) fn search(
         .iter()
         .filter(|it| it.plan.is_expected_to_show(bug));
     let work = Work::new(showing.map(|it| (options.clone(), it)), seed_args, false);
-    let (mut detected, mut false_shows) = (Vec::new(), Vec::new());
+    let mut detected = Vec::new();
+    let mut false_shows = Vec::new();
     let mut found: Option<(FinishedRun, f64)> = None;
     run_each(
         work.count,

@@ -259,7 +259,8 @@ pub(crate) fn result_folders(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let has_search =
         |folder: &Path| files_with_suffix(folder, RESULTS_SUFFIX).map(|it| !it.is_empty());
     let has_own = has_search(directory)? || directory.join(run_log::FILE).is_file();
-    let (mut found, mut pending) = (vec![directory.to_owned()], vec![directory.to_owned()]);
+    let mut found = vec![directory.to_owned()];
+    let mut pending = vec![directory.to_owned()];
     while let Some(parent) = pending.pop() {
         for entry in std::fs::read_dir(&parent).map_err(with_path(&parent))? {
             let entry = entry?;

@@ -176,7 +176,8 @@ fn search(
         ));
     }
     let bound = (command.delays.into(), command.crashes > 0);
-    let (mut proof, mut has_begun) = (PlanProof::default(), false);
+    let mut proof = PlanProof::default();
+    let mut has_begun = false;
     let advance = |runs| {
         if !std::mem::replace(&mut has_begun, true) {
             monitor.begin(0, runs);
@@ -341,7 +342,8 @@ fn verdict_of_passes(
         return Verdict::undecided(Property::Coverage, sentence);
     }
     // The orders on etcd are only counted.
-    let (proof, orders) = (&mut result.proof, orders.filter(|_| args.etcd.is_none()));
+    let proof = &mut result.proof;
+    let orders = orders.filter(|_| args.etcd.is_none());
     proof.add_mismatch(args.plan_mismatch.clone());
     let has_points = (result.delay_points, result.stall_points) != (0, 0);
     // A single order is no race.
