@@ -88,7 +88,8 @@ impl ProgressReporter {
         }
         let before = self.line();
         self.access = (began.elapsed() < MEASUREMENT_AGE_MAX).then_some((verdict, began));
-        self.print_progress(self.line() != before);
+        // A log ends with the current state, also if only the advice has changed.
+        self.print_progress(is_new || self.line() != before);
     }
 
     /// Stops showing a lag that is outdated. Returns the time at which the lag that is still shown was measured.
