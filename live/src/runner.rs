@@ -282,15 +282,15 @@ impl PlanRunner {
     ) -> Result<Option<RunFailure>, LiveError> {
         let site = || Arc::clone(live) as Arc<dyn ClientEnvironment>;
         let plan = live.plan();
-        match client::set_up(site()).await {
-            Ok(()) => {}
+        let logins = match client::set_up(site()).await {
+            Ok(logins) => logins,
             Err(SetupFailure::Refused(sentence)) => {
                 return Ok(Some(run_failure(VerdictKind::Undecided, "setup", sentence)));
             }
             Err(SetupFailure::Stuck(sentence)) => {
                 return Ok(Some(run_failure(VerdictKind::Stuck, "P17", sentence)));
             }
-        }
+        };
         live.finish_setup();
         let mut faults = JoinSet::new();
         let (finished_tx, finished_rx) = watch::channel(false);
@@ -311,7 +311,7 @@ impl PlanRunner {
             client.names().into_iter().map(move |name| (planned, name))
         });
         for (number, (planned, name)) in (1..).zip(named) {
-            clients.spawn(client::run(site(), planned, name, number));
+            clients.spawn(client::run(site(), planned, name, number, logins.clone()));
         }
         let limit = Duration::from_millis(plan.limit_ms);
         let in_time = timeout(limit, async {

@@ -296,6 +296,11 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
             "the scenario has greedy clients, which need the lowered limits of simulated members",
         );
     }
+    if !plan.clients_in_faults().is_empty() {
+        return unsupported(
+            "the scenario has a fault in a client's network, which only the simulator can inject",
+        );
+    }
     if plan.mirror.is_some() {
         return unsupported("the scenario runs a mirror between two simulated clusters");
     }

@@ -201,7 +201,7 @@ impl ClientEnvironment for LiveClusterEnvironment {
                 self.members.leader().unwrap_or_else(|| any(rng))
             }
             // A plan that refers to the member of a fault is rejected when it is loaded.
-            Chosen::Named(MemberRole::Any) | Chosen::HitBy { .. } => any(rng),
+            Chosen::Named(MemberRole::Any) | Chosen::HitBy { .. } | Chosen::Client(_) => any(rng),
             Chosen::Named(MemberRole::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
             Chosen::Named(MemberRole::Follower) => {
                 rng.pick(&self.followers()).copied().unwrap_or(1)

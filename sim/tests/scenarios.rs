@@ -109,7 +109,7 @@ fn failure_text_test() -> Trial {
         || {
             let cell = "put--role-revoked--leader--after--jwt--grpc--unbounded";
             assert_eq!(load(&format!("{cell}:2")).unwrap().plan.name, cell);
-            let name = "race-revoked-write:1+3";
+            let name = "race-revoked-write:1+4";
             let mut scenario = load(name).map_err(|error| error.to_string())?;
             let bug = "check-at-api-layer/a";
             Arc::make_mut(&mut scenario.plan).bug = Some(bug.to_owned());

@@ -161,6 +161,7 @@ fn with_single_client(plan: &Plan, steps: Vec<PlanStep>) -> Plan {
     plan.faults.clear();
     plan.clients = vec![ClientSpec {
         name: "client".to_owned(),
+        user: None,
         certificate: None,
         member: MemberSelector::One(1),
         retry: false,

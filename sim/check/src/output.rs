@@ -14,15 +14,18 @@ pub fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()
     out.write_all(b"\n")
 }
 
-/// Returns the name of a run. For a simulated run, it is an argument of `gatehouse-sim`, such as `token-lag:1`.
+/// Returns the name of a run. For a simulated run, it is an argument of `gatehouse-sim`, such as `failure.jsonl:1`.
 /// `file` is the run's history.
 pub(crate) fn run_name(file: &Path, header: &Header) -> String {
     let (plan, run) = (&header.scenario, header.run_name());
     if header.rules.is_some() && header.etcd.is_none() {
         return format!("{plan} seed {run}");
     }
-    // The simulator keeps a plan beside the history, unless the plan's name selects it.
-    let kept = file.with_extension("toml");
+    // Earlier releases kept a plan beside the history, unless the plan's name selects it.
+    let kept = header
+        .plan
+        .as_ref()
+        .map_or_else(|| file.with_extension("toml"), |_| file.to_owned());
     match kept.is_file() {
         true => format!("{}:{run}", kept.display()),
         false => format!("{}:{run}", plan.strip_prefix("fuzz-").unwrap_or(plan)),

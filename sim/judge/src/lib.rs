@@ -105,8 +105,6 @@ pub use record::files::history_file;
 #[doc(hidden)]
 pub use record::{calls, files::input_file, operations, words};
 pub use report::diagnosis::{Diagnosis, RevokedAccessStats};
-#[doc(hidden)]
-pub use report::explaining_calls::access_changes;
 pub use report::{coverage, summary};
 #[doc(hidden)]
 pub use rules::workloads;

@@ -98,7 +98,7 @@ pub(crate) enum SimulatorCommand {
     },
     /// Explains a failing run: finds the event at which the failure became inevitable, and how often the plan fails
     ///
-    /// The exit code is 0 if the run was explained, and 2 if it does not fail.
+    /// For a run with an order, it says in which orders the race fails. The exit code is 0 if the run was explained, and 2 if it does not fail.
     Why {
         #[command(flatten)]
         what: PlanSelectionArgs,
@@ -292,8 +292,8 @@ pub(crate) struct PlanSelectionArgs {
     /// Plan to run: a plan file, a scenario's name, a stored history (.jsonl), a run's name such as token-lag:1 or
     /// disk:17, or a seed. A seed selects a generated plan of the profile default
     ///
-    /// A history works if its plan is unchanged, so keep the .toml file beside it. The run gets the history's options,
-    /// including its planted bug. Options with paths or free text are only printed, for you to review and pass. The
+    /// A history contains its plan, unless it is from release 0.9 or earlier. The run gets the history's options,
+    /// including its order and its planted bug. Options with paths or free text are only printed, for you to review and pass. The
     /// exit code is that of the new run.
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,

@@ -25,6 +25,9 @@ struct RunJsonLine<'r> {
     seed: u64,
     verdict: VerdictKind,
     property: Option<&'r str>,
+    /// The kind of reason for which an auth decision was wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
     trace_hash: String,
     ops: u64,
     virtual_ms: u128,
@@ -118,6 +121,12 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         seed: run.seed,
         verdict: run.verdict.kind,
         property: run.verdict.property.as_deref(),
+        reason: run
+            .verdict
+            .subjects
+            .reason
+            .as_ref()
+            .map(|it| it.kind.name()),
         trace_hash: format_hash(run.trace_hash),
         ops: run.ops,
         virtual_ms: run.virtual_time.as_millis(),

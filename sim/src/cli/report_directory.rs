@@ -7,8 +7,8 @@ use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::verdict_of;
 use gatehouse_sim::explore::OrderSummary;
-use gatehouse_sim::plan::{self, Plan, scenarios, text};
-use gatehouse_sim::run::{FinishedRun, plan_hash};
+use gatehouse_sim::plan::{Plan, text};
+use gatehouse_sim::run::FinishedRun;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
@@ -68,11 +68,12 @@ impl ReportDirectory {
             .replace('=', "-");
         let server = super::etcd::file_suffix(run.history.header.etcd.as_ref());
         let name = format!("{}-{seed}{bug}{server}", run.scenario);
+        let history = run.history_with_plan();
         let path = loop {
             let path = self.reserve_path(&name);
             match load_history(&path) {
                 // `twice` keeps traces, in a temporary directory, and finds them by their names.
-                Ok(stored) if stored == run.history || !run.trace.is_empty() => {}
+                Ok(stored) if stored == history || !run.trace.is_empty() => {}
                 Ok(stored) if verdict_of(&stored).kind != VerdictKind::Ok => continue,
                 Ok(stored) if stored.header.plan_hash != run.history.header.plan_hash => {
                     self.back_up(&path, &name)?
@@ -83,7 +84,7 @@ impl ReportDirectory {
             }
             break path;
         };
-        save_history(&path, &run.history)?;
+        save_history(&path, &history)?;
         if !run.trace.is_empty() {
             let file = path.with_extension("trace");
             std::fs::write(&file, run.trace.join("\n"))
@@ -159,21 +160,8 @@ pub(crate) fn writable_or_temporary(directory: PathBuf) -> io::Result<PathBuf> {
     Ok(temporary)
 }
 
-/// Writes `plan` next to `history`, unless the file there, or else a built-in scenario, has its hash.
-pub(crate) fn keep_plan(history: &Path, plan: &Plan) -> Result<(), HistoryError> {
-    let file = history.with_extension("toml");
-    let known = match file.exists() {
-        true => plan::read(&file).ok().map(|it| plan_hash(&it)),
-        false => scenarios::built_in(&plan.name).map(|it| plan_hash(&it)),
-    };
-    if known != Some(plan_hash(plan)) {
-        write_plan(history, plan)?;
-    }
-    Ok(())
-}
-
-/// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,
-/// the plan can be minimised later without being generated again from its seed. A different file of that name, which the
+/// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. This copy
+/// is for the user to read and edit. A different file of that name, which the
 /// user may have edited, is kept as `<name>.<n>.toml`.
 pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, HistoryError> {
     let file = history.with_extension("toml");
@@ -254,10 +242,12 @@ mod tests {
     fn edited_plan_beside_a_history_is_backed_up_once() {
         let directory = tempfile::TempDir::new().unwrap();
         let path = |name| directory.path().join(name);
-        let plan = scenarios::named("race-login").unwrap().plan;
+        let plan = gatehouse_sim::plan::scenarios::named("race-login")
+            .unwrap()
+            .plan;
         for edit in ["not a plan", "not a plan", "another edit"] {
             std::fs::write(path("mine-1.toml"), edit).unwrap();
-            keep_plan(&path("mine-1.jsonl"), &plan).unwrap();
+            write_plan(&path("mine-1.jsonl"), &plan).unwrap();
         }
         let texts = ["mine-1.toml", "mine-1.2.toml", "mine-1.3.toml"]
             .map(|name| std::fs::read_to_string(path(name)).unwrap());

@@ -18,6 +18,8 @@ pub(crate) struct StoredRunResult {
     pub(crate) bug: Option<String>,
     pub(crate) verdict: VerdictKind,
     pub(crate) property: Option<String>,
+    #[serde(default)]
+    pub(crate) reason: Option<String>,
     pub(crate) sentence: String,
     /// Path of the run's history, if it was stored.
     pub(crate) history: Option<PathBuf>,
@@ -77,6 +79,7 @@ impl StoredRunResult {
             bug: header.bug.clone(),
             verdict: verdict.kind,
             property: verdict.property,
+            reason: verdict.subjects.reason.map(|it| it.kind.name().to_owned()),
             sentence: verdict.sentence,
             folder: file
                 .as_deref()

@@ -6,10 +6,12 @@
 
 use super::separation::{Precedence, separate};
 use crate::run::{FinishedRun, ObservedOrder, PlanProof, RunOptions, RunSpec, run, run_each};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::CallStage;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_plans::plan::{Plan, Race, RaceEvent as Event, RaceOrder};
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -36,11 +38,18 @@ pub struct OrderSummary {
     pub passed: BTreeSet<RaceOrder>,
     /// The orders in which a run did not pass.
     pub failed: BTreeSet<RaceOrder>,
+    /// Those orders by their verdict and property, such as `violation P2`.
+    #[serde(default)]
+    pub failed_by_property: BTreeMap<String, BTreeSet<RaceOrder>>,
+    /// The failed orders that violate one of the checker's properties, and not only an `expect` of the plan.
+    #[serde(skip)]
+    violating: BTreeSet<RaceOrder>,
     /// The orders that no run has had, each with the reason.
     pub unreached: BTreeMap<RaceOrder, String>,
     /// The orders that cannot occur because the call waits for the change, each with the reason.
     pub prevented: BTreeMap<RaceOrder, String>,
-    /// The precedences that all failed orders have, and no passed order has together. Empty if that takes too many.
+    /// The precedences that all failed orders have, and no other order has together. Empty if that takes too many. If some
+    /// orders violate a property, only they count as failed here.
     pub separation: Vec<Precedence>,
     /// A sentence that says when the race fails, if it does.
     pub conclusion: Option<String>,
@@ -54,7 +63,7 @@ pub struct OrderSearchResult {
     pub summary: OrderSummary,
     /// Whether all orders were run.
     pub is_complete: bool,
-    /// The plan of the first run with the worst verdict, unless all passed.
+    /// Of the runs with the worst verdict, the plan of the one whose steps overlap least. `None` if all passed.
     pub failing: Option<Plan>,
     /// Whether that verdict is worse than `undecided`.
     pub has_failure: bool,
@@ -84,7 +93,14 @@ pub fn explore_orders(
             proof.add(&run);
             let observed = run.notes.order.as_ref().expect("the run has an order");
             summary.add(wanted, observed, run.verdict.kind == VerdictKind::Ok);
-            let rank = (severity(run.verdict.kind), observed.order == *wanted);
+            summary.add_failure(&observed.order, &run.verdict);
+            let overlap = Reverse(observed.order.overlap());
+            let rank = (
+                severity(run.verdict.kind),
+                violates_property(&run.verdict),
+                observed.order == *wanted,
+                overlap,
+            );
             if rank.0 > 0 && worst.as_ref().is_none_or(|(worst, _)| rank > *worst) {
                 worst = Some((rank, wanted.clone()));
             }
@@ -120,6 +136,10 @@ fn severity(kind: VerdictKind) -> u8 {
         VerdictKind::Violation => 3,
         _ => 2,
     }
+}
+
+fn violates_property(verdict: &Verdict) -> bool {
+    verdict.kind == VerdictKind::Violation && verdict.property() != Some(Property::Scenario)
 }
 
 fn spec(base: &RunSpec, order: &RaceOrder) -> RunSpec {
@@ -217,6 +237,18 @@ impl OrderSummary {
         }
     }
 
+    fn add_failure(&mut self, order: &RaceOrder, verdict: &Verdict) {
+        if let Some(property) = verdict.property.as_ref().filter(|_| !verdict.is_ok()) {
+            let name = format!("{} {property}", verdict.kind.word());
+            self.failed_by_property
+                .entry(name)
+                .or_default()
+                .insert(order.clone());
+            self.violating
+                .extend(violates_property(verdict).then(|| order.clone()));
+        }
+    }
+
     fn finish(&mut self) {
         let (passed, failed) = (&mut self.passed, &self.failed);
         passed.retain(|order| !failed.contains(order));
@@ -226,16 +258,27 @@ impl OrderSummary {
         if failed.is_empty() {
             return;
         }
-        self.separation = separate(failed, passed);
+        let explained = if self.violating.is_empty() {
+            failed
+        } else {
+            &self.violating
+        };
+        let others = &*passed | &(failed - explained);
+        self.separation = separate(explained, &others);
+        let fails = if explained == failed {
+            "fails"
+        } else {
+            "violates a property"
+        };
         let meaning = |letter: &char| self.events.get(letter).map_or("", String::as_str);
         let clauses = (self.separation.iter())
             .map(|[first, second]| format!("{} before {}", meaning(first), meaning(second)));
         self.conclusion = Some(match Vec::from_iter(clauses) {
-            _ if self.passed.is_empty() => "fails in every order that was reached".to_owned(),
+            _ if others.is_empty() => "fails in every order that was reached".to_owned(),
             clauses if clauses.is_empty() => {
-                "fails in orders that no short condition describes".to_owned()
+                format!("{fails} in orders that no short condition describes")
             }
-            clauses => format!("fails whenever {}", clauses.join(", and ")),
+            clauses => format!("{fails} whenever {}", clauses.join(", and ")),
         });
     }
 }

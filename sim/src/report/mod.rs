@@ -81,7 +81,7 @@ pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
         .collect()
 }
 
-/// Returns the race behind a failure in at most nine lines, in time order: the calls that the verdict names, the
+/// Returns the race behind a failure in at most twelve lines, in time order: who leads and who is down, the calls that the verdict names, the
 /// members' decisions about them, and the delays and faults at those members. The result is empty if the run did not
 /// fail, or if nothing in the history is related to the verdict.
 pub fn race(history: &History, verdict: &Verdict) -> Vec<String> {

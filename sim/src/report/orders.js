@@ -1,6 +1,6 @@
 // Draws what separates the failing orders of a race from the passing ones, as the `explore` command has found it.
 if (d.orders) {
-  const { events, failed, passed, unreached, separation, conclusion, reached, possible } = d.orders;
+  const { events, failed, failed_by_property: byProperty, passed, unreached, separation, conclusion, reached, possible } = d.orders;
   const add = (parent, tag, className, text) => {
     const element = parent.appendChild(document.createElement(tag));
     element.className = className; element.textContent = text;
@@ -15,10 +15,11 @@ if (d.orders) {
     add(row, "div", "note", `${second}: ${events[second]}`);
   }
   const decisive = new Set(separation.flat());
-  for (const [title, orders] of [["fail", failed], ["pass", passed], ["not reached", Object.keys(unreached)]]) {
+  const failures = Object.keys(byProperty).length ? Object.entries(byProperty) : [["fail", failed]];
+  for (const [title, orders] of [...failures, ["pass", passed], ["not reached", Object.keys(unreached)]]) {
     if (!orders.length) continue;
     add(id("orders"), "dt", "", `${title} (${orders.length})`);
-    const list = add(id("orders"), "dd", title, "");
+    const list = add(id("orders"), "dd", failures.some(([name]) => name === title) ? "fail" : title, "");
     for (const order of orders) {
       const name = add(list, "code", "", "");
       name.title = unreached[order] ?? [...order].map(letter => events[letter]).join(", then ");

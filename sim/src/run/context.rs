@@ -77,7 +77,8 @@ impl RunContext {
                 *turn += 1;
                 member
             }
-            MemberSelector::Named(MemberRole::Any) => {
+            // A valid plan has the name of a client only in a group, whose members are chosen without it.
+            MemberSelector::Named(MemberRole::Any) | MemberSelector::Client(_) => {
                 let any = 1..=size;
                 let any: Vec<u64> = any.filter(|member| self.is_eligible(*member)).collect();
                 rng.pick(&any).copied().unwrap_or(1)

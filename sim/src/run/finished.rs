@@ -11,6 +11,7 @@ use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, Op, Outcome, V2Ask};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Result of a finished run, with its verdict and history.
@@ -18,6 +19,8 @@ use std::time::Duration;
 pub struct FinishedRun {
     /// Name of the plan.
     pub scenario: String,
+    /// The plan that was run.
+    pub plan: Arc<Plan>,
     /// Seed from which all random choices of the run were derived.
     pub seed: u64,
     /// Slug of the planted bug, if one was enabled.
@@ -59,6 +62,19 @@ impl FinishedRun {
     /// that seed's normal run. For example, `1+7` is seed 1 with one injected delay.
     pub fn name(&self) -> String {
         self.history.header.run_name()
+    }
+
+    /// Returns the history with its plan, so that the run can be repeated from that file alone.
+    pub fn history_with_plan(&self) -> History {
+        let plan = Plan {
+            seeds: vec![self.seed],
+            bug: None,
+            shows: Vec::new(),
+            ..Plan::clone(&self.plan)
+        };
+        let mut history = self.history.clone();
+        history.header.plan = Some(gatehouse_plans::plan::text(&plan));
+        history
     }
 
     /// Returns the number of the last call of the step of `plan` that has this label, if the step has made one.

@@ -29,6 +29,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     notes.cpu_time = cpu_time::since_last_call();
     let mut run = FinishedRun {
         scenario: plan.name.clone(),
+        plan: Arc::clone(plan),
         seed,
         bug: simulated.bug.map(Bug::slug),
         verdict,

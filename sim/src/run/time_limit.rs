@@ -51,7 +51,7 @@ fn needed_ms(plan: &Plan, delayed: Duration) -> u64 {
         true => answered_ms,
         false => answered_ms.min(chain_ms(plan, u64::MAX)),
     };
-    let setup_ms = plan.setup.len() as u64 * limits.response_ms;
+    let setup_ms = plan.setup_calls() * limits.response_ms;
     2 * plan.cluster.election_ms + setup_ms + clients_ms + plan.longest_delay_ms()
 }
 

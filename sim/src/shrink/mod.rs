@@ -15,6 +15,9 @@
 //! earlier.
 
 mod premises;
+mod removed;
+
+pub use removed::removed_parts;
 
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};

@@ -15,11 +15,10 @@ fn block(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Asserts that the output of `check` begins and ends with `name`, or with the plan that is kept beside `history`.
-fn assert_names_run(checked: &str, name: &str, history: &str) {
+/// Asserts that the output of `check` begins and ends with the name of the run in `history`.
+fn assert_names_run(checked: &str, history: &str) {
     let (first, _) = checked.split_once(',').unwrap();
-    let kept = history.replace(".jsonl", ".toml:");
-    assert!(first == name || first.starts_with(&kept), "{checked}");
+    assert!(first.starts_with(&format!("{history}:")), "{checked}");
     assert!(checked.ends_with(&format!(": {first}\n")), "{checked}");
 }
 
@@ -72,7 +71,7 @@ fn every_name_and_command_of_a_failure_repeats_it() {
         let stored = output(&format!("report {history}"));
         let (stored_name, _) = block(&stored)[0].split_once(": ").unwrap();
         assert_eq!(block(&stored.replace(stored_name, name)), block(&first));
-        assert_names_run(&output(&format!("check {history}")), name, history);
+        assert_names_run(&output(&format!("check {history}")), history);
 
         output(&format!("report {}", report.display()));
         let page = read_to_string(history.replace(".jsonl", ".html")).unwrap();

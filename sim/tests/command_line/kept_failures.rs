@@ -147,8 +147,11 @@ fn stored_copy_of_a_plan_stands_for_its_source_until_it_is_edited() {
     let [report, moved] = ["report", "moved"].map(|name| folder.path().join(name));
     let run = |file: &str| simulate(&report, &["run", file]);
     run(&write_put_plan(folder.path(), "mine", "denied", ""));
-    let copy = report.join("mine-1.toml").display().to_string();
-    let failing = read_to_string(&copy).unwrap();
+    let history = report.join("mine-1.jsonl").display().to_string();
+    run(&history);
+    let copy = history.replace(".jsonl", ".toml");
+    let failing = gatehouse_sim::plan::text(&gatehouse_sim::plan::read(history.as_ref()).unwrap());
+    write(&copy, &failing).unwrap();
     run(&copy);
     write(&copy, failing.replace("denied", "ok")).unwrap();
     assert!(run(&copy).status.success());

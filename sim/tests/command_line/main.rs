@@ -7,6 +7,7 @@ mod batch;
 mod failures;
 mod fuzzing;
 mod histories;
+mod incident;
 mod incomplete_searches;
 mod kept_failures;
 mod matrix;

@@ -84,7 +84,7 @@ fn run_of_all_scenarios_has_a_row_for_each_folder_and_ends_with_the_races() {
 #[test]
 fn failure_has_its_proof_only_with_verbose() {
     let report = tempfile::tempdir().unwrap();
-    let replay = "replay race-revoked-write --seed 1+3 --bug check-at-api-layer/a";
+    let replay = "replay race-revoked-write --seed 1+4 --bug check-at-api-layer/a";
     for (flag, has_proof) in [("", false), (" --verbose", true)] {
         let text = stdout(&run_line(report.path(), &format!("{replay}{flag}")));
         assert_has(&text, &["observed:", "the race:", "again:"]);

@@ -176,18 +176,16 @@ fn history_of_an_earlier_release_does_not_pass_with_another_plan() {
     ))[0];
     let path = run["history"].as_str().unwrap();
     let history = std::fs::read_to_string(path).unwrap();
-    std::fs::write(
-        path,
-        history.replacen(r#""version":2"#, r#""version":1"#, 1),
-    )
-    .unwrap();
+    let (header, events) = history.split_once('\n').unwrap();
+    let mut header: serde_json::Value = serde_json::from_str(header).unwrap();
+    header.as_object_mut().unwrap().remove("plan").unwrap();
+    header["version"] = 1.into();
+    let write_old_history = || std::fs::write(path, format!("{header}\n{events}")).unwrap();
+    write_old_history();
+    std::fs::copy(&plan, Path::new(path).with_extension("toml")).unwrap();
     let replay = || simulate(report.path(), &["replay", path]).status.code();
     assert_eq!(replay(), Some(0));
-    std::fs::write(
-        path,
-        history.replacen(r#""version":2"#, r#""version":1"#, 1),
-    )
-    .unwrap();
+    write_old_history();
     let edited = write_put_plan(report.path(), "old", "ok", "cluster.members = 1");
     std::fs::copy(edited, Path::new(path).with_extension("toml")).unwrap();
     assert_eq!(replay(), Some(5));

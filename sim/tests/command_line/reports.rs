@@ -15,7 +15,7 @@ fn failing_order_is_explained_by_explore_and_on_its_page() {
     let parts = [
         "n3 is kept from seeing \"revoke\" until",
         "5 of 5 orders reached, and 2 did not pass",
-        "fail (2): CRskcAar CRskAcar\n",
+        "violation P2 (2): CRskcAar CRskAcar\n",
         conclusion,
     ];
     assert_has(&stdout(&run_line(report.path(), line)), &parts);
@@ -58,7 +58,10 @@ fn scheduled_delay_is_named_by_replay_and_report() {
     for text in texts {
         assert_has(
             &text,
-            &["is delayed by 250 ms", "is committed, so it lacks call"],
+            &[
+                "is delayed by 250 ms",
+                "n3 had checked the caller at auth revision 7",
+            ],
         );
         assert!(!text.contains("healed"), "{text}");
     }
@@ -138,6 +141,24 @@ fn campaign_page_shows_the_smallest_plan_of_a_real_failure() {
             "fuzz-v2-2.min.toml",
         ],
     );
+}
+
+#[test]
+fn failures_of_several_properties_are_grouped_by_their_reason() {
+    let report = tempfile::tempdir().unwrap();
+    for name in [
+        "race-stale-follower:3=CRskcAar",
+        "race-revoked-write:1=sCRkcAar",
+    ] {
+        run_line(
+            report.path(),
+            &format!("replay {name} --bug stale-member-check/a"),
+        );
+    }
+    simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    let summary = std::fs::read_to_string(report.path().join("summary.md")).unwrap();
+    let group = "violation (allowed access whose grant had ended)";
+    assert_eq!(summary.matches(group).count(), 1, "{summary}");
 }
 
 #[test]
@@ -241,7 +262,7 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
     let scenario = include_str!("../../../scenarios/races/race-token-lag.toml");
     std::fs::write(
         file("mine.toml"),
-        scenario.replace("after_ms = 20", "expect = \"denied\""),
+        scenario.replace("expect = \"ok\"", "expect = \"denied\""),
     )
     .unwrap();
     std::fs::write(file("index.html"), "mine").unwrap();
@@ -255,9 +276,9 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
     assert_eq!(read("index.html"), "mine");
     assert_has(
         &read("gatehouse-index.html"),
-        &["failed: 1 of 2 runs failed", "race-token-lag-1.toml:1"],
+        &["failed: 1 of 2 runs failed", "race-token-lag-1.jsonl:1"],
     );
-    assert_has(&read("race-token-lag-1.toml"), &["denied"]);
+    assert_has(&read("race-token-lag-1.jsonl"), &["denied"]);
 }
 
 #[test]
@@ -277,7 +298,7 @@ fn report_tells_a_generated_plan_from_its_edited_copy() {
         report.path(),
         &["run", &file("fuzz-v2-1.toml"), "--seed", "1"],
     );
-    let replay = format!("replay {}:1", file("edited-fuzz-v2-1.toml"));
+    let replay = format!("replay {}:1", file("edited-fuzz-v2-1.jsonl"));
     assert_has(&page("edited-fuzz-v2-1"), &[&replay]);
     run_line(report.path(), "replay v2:1");
     let summary = simulate(report.path(), &["report", &file("")]);
@@ -305,30 +326,16 @@ fn copy_of_a_generated_plan_needs_evidence_only_once_it_is_edited() {
 }
 
 #[test]
-fn passing_run_of_an_edited_scenario_keeps_its_own_plan() {
-    let directory = tempfile::tempdir().unwrap();
-    let original = include_str!("../../../scenarios/cluster/single-member.toml");
-    let file = directory.path().join("edited.toml");
-    for (tuning, is_kept) in [("", false), ("[tuning]\njournal_records = 1\n", true)] {
-        std::fs::write(&file, format!("{original}\n{tuning}")).unwrap();
-        for command in ["run", "replay"] {
-            let report = tempfile::tempdir().unwrap();
-            let arguments = [command, file.to_str().unwrap(), "--seed", "1"];
-            let output = simulate(report.path(), &arguments);
-            assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-            let plan = report.path().join("single-member-1.toml");
-            assert_eq!(plan.exists(), is_kept, "{command}");
-        }
-    }
-}
-
-#[test]
-fn history_stands_for_its_run_until_its_plan_changes() {
+fn history_stands_for_its_run_even_if_its_plan_changes() {
     let report = tempfile::tempdir().unwrap();
     let file = |name: &str| report.path().join(name).to_str().unwrap().to_owned();
     let plan =
         "version = 1\nname = 'mine'\n[[client]]\nname = 'c'\nsteps = [{ do = 'get', key = 'k' }]";
     std::fs::write(file("mine-3.toml"), plan).unwrap();
+    let hash = |what: &str| {
+        let text = stdout(&run_line(report.path(), &format!("replay {what}")));
+        text.split_once("trace hash ").unwrap().1[..16].to_owned()
+    };
     for (run, history) in [
         (
             "race-revoked-write --seed 1+4 --bug check-at-api-layer/a",
@@ -337,17 +344,12 @@ fn history_stands_for_its_run_until_its_plan_changes() {
         ("v2:1", "fuzz-v2-1.jsonl"),
         (&format!("{} --seed 3", file("mine-3.toml")), "mine-3.jsonl"),
     ] {
-        let hash = |what: &str| {
-            let text = stdout(&run_line(report.path(), &format!("replay {what}")));
-            text.split_once("trace hash ").unwrap().1[..16].to_owned()
-        };
         assert_eq!(hash(run), hash(&file(history)));
     }
+    let before = hash(&file("mine-3.jsonl"));
     std::fs::write(file("mine-3.toml"), plan.replace("'k'", "'other'")).unwrap();
-    for command in ["replay", "why", "shrink"] {
-        let output = simulate(report.path(), &[command, &file("mine-3.jsonl")]);
-        assert_has(&stderr(&output), &["its plan is missing or has changed"]);
-    }
+    assert_eq!(hash(&file("mine-3.jsonl")), before);
+    assert_ne!(hash(&format!("{}:3", file("mine-3.toml"))), before);
 }
 
 #[test]

@@ -86,8 +86,9 @@ pub(crate) fn explore(report: &Path, options: &str) -> [String; 2] {
 /// Removes the end of the race from the scenario at `path`, so that `explore` tries only delays.
 pub(crate) fn without_orders(path: &str) -> &str {
     let text = std::fs::read_to_string(path).unwrap();
-    let lines = text.lines().filter(|line| !line.starts_with("until = "));
-    std::fs::write(path, Vec::from_iter(lines).join("\n")).unwrap();
+    let mut plan: gatehouse_sim::plan::Plan = toml::from_str(&text).unwrap();
+    plan.race.until = None;
+    std::fs::write(path, gatehouse_sim::plan::text(&plan)).unwrap();
     path
 }
 

@@ -16,7 +16,9 @@ mod orders;
 mod own_scenarios;
 mod pages;
 mod races;
+mod reasons;
 mod recorded_logs;
+mod short_plans;
 mod shrinking;
 #[path = "../size/mod.rs"]
 mod size;

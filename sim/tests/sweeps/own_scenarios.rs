@@ -1,7 +1,7 @@
 //! Tests that a user's plan gets no false alarm, whatever faults it has, and that a shrunk plan passes after the fix.
 
 use crate::size::thorough;
-use crate::tutorial::{assert_passes, manual_examples, shrunk, tutorial};
+use crate::tutorial::{assert_passes, shrunk, tutorial};
 use gatehouse::planted::Bug;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::rng::{Rng, RngPurpose};
@@ -13,7 +13,12 @@ use std::sync::Arc;
 fn tutorial_and_races() -> Vec<String> {
     let races = ["login", "stale-follower", "token-lag", "revoked-write"];
     let races = races.map(|name| scenarios::text_of(&format!("race-{name}")).unwrap());
-    [&[tutorial().to_owned()], &races[..]].concat()
+    let blocks = include_str!("../../../scenarios/README.md").split("```");
+    let tutorials = blocks
+        .filter_map(|it| it.strip_prefix("toml"))
+        .chain([tutorial()])
+        .map(str::to_owned);
+    tutorials.chain(races).collect()
 }
 
 fn random_fault(rng: &mut Rng) -> String {
@@ -43,8 +48,7 @@ fn random_fault(rng: &mut Rng) -> String {
 
 #[test]
 fn tutorial_and_races_pass_with_any_seed() {
-    let with_fault = String::from_iter(manual_examples().take(2));
-    for plan in tutorial_and_races().into_iter().chain([with_fault]) {
+    for plan in tutorial_and_races() {
         assert_passes(toml::from_str(&plan).unwrap(), 2..=thorough(4, 100));
     }
 }

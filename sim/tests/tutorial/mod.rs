@@ -1,4 +1,4 @@
-//! Reads the plans of the tutorial in `scenarios/README.md`, and runs and shrinks a plan as its reader would.
+//! A plan as a user writes it, and functions that run and shrink a plan as a user would.
 
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, text};
@@ -7,13 +7,9 @@ use gatehouse_sim::shrink::shrink;
 use std::cell::Cell;
 use std::sync::Arc;
 
-pub(crate) fn manual_examples() -> impl Iterator<Item = &'static str> {
-    let manual = include_str!("../../../scenarios/README.md");
-    manual.split("```").filter_map(|it| it.strip_prefix("toml"))
-}
-
+/// The plan of the tutorial of release 0.9.0, which has `setup`, `[liveness]` and `login` steps.
 pub(crate) fn tutorial() -> &'static str {
-    manual_examples().next().unwrap()
+    include_str!("revoked-role.toml")
 }
 
 pub(crate) fn assert_passes(plan: Plan, seeds: impl Iterator<Item = u64>) {

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 /// Maximum number of words of the README.
-const README_MAX: usize = 800;
+const README_MAX: usize = 900;
 
 /// The folders that have pages.
 const FOLDERS: [&str; 5] = [

@@ -27,7 +27,7 @@ pub(super) struct Problem<'h> {
     pub(super) variables: Vec<Variable<'h>>,
     pub(super) requirements: Vec<Requirements>,
     intervals: Vec<Interval>,
-    writes: Vec<Vec<(usize, Text)>>,
+    pub(super) writes: Vec<Vec<(usize, Text)>>,
 }
 
 /// The conditions under which a call succeeds. Those that are `None` are not checked.

@@ -96,7 +96,8 @@ impl Race {
             .calls
             .iter()
             .copied()
-            .chain(origins(history, call, &wrong));
+            .chain(origins(history, call, &wrong))
+            .chain(late_changes(problem, conflict));
         let calls = BTreeSet::from_iter(ids.map(|id| problem.whole(id)));
         let recorded = &problem.recorded.calls;
         let listed = Vec::from_iter(calls.iter().map(|id| &recorded[*id]));
@@ -198,6 +199,35 @@ fn origins(
         write.filter(|_| culprit.call.operation.is_event() || wrong.iter().any(Variable::is_value));
     let login = login.filter(|_| wrong.iter().any(Variable::is_credential));
     write.into_iter().chain(login).collect()
+}
+
+/// Returns the changes that the conditions of `conflict` need, but that began too late to meet them. A reader would take the
+/// other calls for consistent if such a change had come first.
+fn late_changes(problem: &Problem<'_>, conflict: &Conflict) -> BTreeSet<usize> {
+    let calls = &problem.history.calls;
+    let mut late = BTreeSet::new();
+    for (id, variables) in &conflict.conditions {
+        let changes = conflict
+            .calls
+            .iter()
+            .filter(|it| !conflict.conditions.contains_key(it));
+        let first_end = changes.map(|it| calls[*it].interval().returned).min();
+        let between = (0..calls.len()).filter(|it| {
+            first_end.is_some_and(|end| end < calls[*it].sent)
+                && !calls[*id].interval().precedes(calls[*it].interval())
+        });
+        let mut open = BTreeSet::from_iter(
+            variables
+                .iter()
+                .filter(|it| !problem.variables[**it].is_value()),
+        );
+        late.extend(between.filter(|it| {
+            problem.writes[*it]
+                .iter()
+                .any(|(variable, _)| open.remove(variable))
+        }));
+    }
+    late
 }
 
 fn are_only_values(variables: &[Variable<'_>]) -> bool {

@@ -3,7 +3,7 @@
 
 use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
-use super::span::{KeyRange, is_covered, may_be_granted};
+use super::span::{KeyRange, first_uncovered, may_be_granted};
 use crate::record::{Grant, GrantKind, Op, PasswordForm};
 use crate::text::Text;
 use imbl::OrdMap;
@@ -180,7 +180,19 @@ impl AuthAccounts {
             .roles
             .iter()
             .filter_map(|role| self.roles.get(role.as_str()));
-        self.is_admin(name) || is_covered(grants.flat_map(|held| held.iter()), to_write, span)
+        self.is_admin(name)
+            || first_uncovered(grants.flat_map(|held| held.iter()), to_write, span).is_none()
+    }
+
+    /// Returns the first key in `span` that no permission of the user covers.
+    pub(crate) fn first_uncovered(
+        &self,
+        name: &str,
+        to_write: bool,
+        span: &KeyRange,
+    ) -> Option<String> {
+        let key = first_uncovered(self.grants_of(name).into_iter(), to_write, span)?;
+        Some(String::from_utf8_lossy(&key).into_owned())
     }
 
     /// Returns every permission that the user holds through a role.

@@ -101,6 +101,11 @@ pub(crate) fn maintenance_role_for(op: &Op) -> Option<&'static str> {
 }
 
 impl AuthAccounts {
+    /// Like [`Self::may`], but also requires that `user` exists, which a certificate does not show.
+    pub(crate) fn admits(&self, user: &str, op: &Op) -> bool {
+        self.may(user, op) && (needs_identity_only(op) || self.user(user).is_some())
+    }
+
     /// Whether `user` has permission to execute `op`, assuming that auth is enabled.
     pub(crate) fn may(&self, user: &str, op: &Op) -> bool {
         match op {

@@ -17,6 +17,7 @@ mod members;
 mod passwords;
 mod refusal;
 pub(crate) mod reply_comparison;
+pub(crate) mod required_access;
 mod span;
 mod tokens;
 mod transaction;

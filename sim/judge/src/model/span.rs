@@ -62,6 +62,11 @@ impl KeyRange {
         reaches(self, other) && reaches(other, self)
     }
 
+    /// Whether the range begins before `key`.
+    pub(crate) fn has_key_before(&self, key: &str) -> bool {
+        self.first.as_slice() < key.as_bytes()
+    }
+
     /// Returns whether the whole range lies before `key`. This is the case if the range's exclusive end is less than or
     /// equal to `key`.
     pub(crate) fn ends_before(&self, key: &str) -> bool {
@@ -76,13 +81,13 @@ pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
     !key.is_empty() && !KeyRange::new(key, range_end).is_empty()
 }
 
-/// Returns whether the permissions in `grants` together cover every key in the key range `span`. If `to_write` is true,
-/// each key needs write permission. Otherwise each key needs read permission.
-pub(super) fn is_covered<'a>(
+/// Returns the first key in `span` that none of `grants` covers. If `to_write` is true, each key needs write permission.
+/// Otherwise each key needs read permission.
+pub(super) fn first_uncovered<'a>(
     grants: impl Iterator<Item = &'a Grant>,
     to_write: bool,
     span: &KeyRange,
-) -> bool {
+) -> Option<Vec<u8>> {
     let unwanted = if to_write {
         GrantKind::Read
     } else {
@@ -102,17 +107,14 @@ pub(super) fn is_covered<'a>(
     let mut reached = span.first.clone();
     for piece in pieces {
         if piece.first > reached {
-            return false;
+            break;
         }
-        match piece.end {
-            None => return true,
-            Some(end) => reached = reached.max(end),
-        }
+        reached = reached.max(piece.end?);
         if span.end.as_ref().is_some_and(|end| reached >= *end) {
-            return true;
+            return None;
         }
     }
-    false
+    Some(reached)
 }
 
 #[cfg(test)]
@@ -130,12 +132,12 @@ mod tests {
             .collect();
         let span = KeyRange::new(requested.0, requested.1);
         assert_eq!(
-            is_covered(grants.iter(), false, &span),
+            first_uncovered(grants.iter(), false, &span).is_none(),
             expected,
             "{grants:?} {requested:?}"
         );
         assert!(
-            !is_covered(grants.iter(), true, &span),
+            first_uncovered(grants.iter(), true, &span).is_some(),
             "a read grant must not permit writing"
         );
     }

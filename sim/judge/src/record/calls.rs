@@ -80,6 +80,12 @@ impl Call<'_> {
         planned_name(self.client) == "setup"
     }
 
+    /// Whether this is a Watch or Observe call whose stream was opened.
+    pub fn has_opened_stream(&self) -> bool {
+        matches!(self.op, Op::Watch(_) | Op::Observe { .. })
+            && matches!(self.outcome, Some(Outcome::Ok(_)))
+    }
+
     /// Whether this is a Watch or Observe stream that was still open when its client stopped listening.
     pub fn has_left_stream(&self) -> bool {
         let Some(Outcome::Ok(reply)) = self.outcome else {

@@ -16,6 +16,8 @@ mod failure;
 mod fault;
 pub(crate) mod files;
 mod jwt;
+#[doc(hidden)]
+pub mod key_bytes;
 mod message;
 
 mod op;
@@ -117,6 +119,9 @@ pub struct Header {
     /// not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_hash: Option<String>,
+    /// The plan as TOML, without its planted bug. The simulator adds it when it stores a history. Releases up to 0.9 did not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
     /// Whether the file has format version 1. Some operations had other names then, so an unchanged plan may have another
     /// hash now.
     #[serde(skip)]

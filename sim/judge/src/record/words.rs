@@ -1,5 +1,6 @@
 //! Formats operations, times and responses for verdicts, expectations and logs.
 
+use super::key_bytes::{escaped, is_prefix};
 use crate::record::{
     Compare, Grant, GrantKind, LeaseExpiryDetails, Op, Outcome, ReceivedWatchEvent,
     RefreshedOrExpiredToken, Reply, ReturnedKeyValue, V2Ask, WatchCallResult, WatchRequest,
@@ -385,7 +386,7 @@ fn watched(watched: &WatchCallResult) -> String {
 
 /// Describes a watch event, such as `/app/x=1 of revision 7` or `the deletion of /app/x of revision 8`.
 pub fn change(change: &ReceivedWatchEvent) -> String {
-    let (key, revision) = (change.key.escape_debug(), change.revision);
+    let (key, revision) = (escaped(&change.key), change.revision);
     match &change.value {
         Some(value) => format!("{key}={} of revision {revision}", short_value(value)),
         None => format!("the deletion of {key} of revision {revision}"),
@@ -393,20 +394,20 @@ pub fn change(change: &ReceivedWatchEvent) -> String {
 }
 
 fn short_value(value: &str) -> String {
-    abbreviated(&value.escape_debug().to_string())
+    abbreviated(&escaped(value))
 }
 
 /// Describes a key-value pair, such as `/app/x=1 of revision 7`.
 pub fn pair(pair: &ReturnedKeyValue) -> String {
     format!(
         "{}={} of revision {}",
-        pair.key.escape_debug(),
+        escaped(&pair.key),
         short_value(&pair.value),
         pair.mod_revision
     )
 }
 
-/// Describes a permission as its access type and key range, such as `readwrite a..b`.
+/// Describes a permission as its access type and key range, such as `readwrite a..c` or `read prefix a/`.
 pub fn grant(grant: &Grant) -> String {
     let kind = match grant.kind {
         GrantKind::Read => "read",
@@ -417,10 +418,12 @@ pub fn grant(grant: &Grant) -> String {
 }
 
 pub(crate) fn range(key: &str, range_end: &str) -> String {
+    let first = escaped(key);
     match range_end {
-        "" => key.escape_debug().to_string(),
-        "\0" => format!("{} and up", key.escape_debug()),
-        end => format!("{}..{}", key.escape_debug(), end.escape_debug()),
+        "" => first,
+        "\0" => format!("{first} and up"),
+        end if is_prefix(key, end) => format!("prefix {first}"),
+        end => format!("{first}..{}", escaped(end)),
     }
 }
 

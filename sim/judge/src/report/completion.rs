@@ -3,7 +3,7 @@
 use super::explaining_calls;
 use crate::property::Property;
 use crate::record::calls::{self, Call};
-use crate::record::{History, Outcome, words};
+use crate::record::{AnnotationKind, History, Outcome, words};
 use crate::verdict::Verdict;
 use std::collections::BTreeMap;
 
@@ -14,6 +14,16 @@ pub(crate) fn complete(finding: &mut Verdict, history: &History) {
     }
     let calls = calls::read(history);
     explaining_calls::add(finding, history, &calls);
+    if finding.property() == Some(Property::P9) {
+        let mut differences = history
+            .annotations()
+            .filter(|it| it.kind == AnnotationKind::Disagreement);
+        if let Some(difference) =
+            differences.find(|it| finding.subjects.members.contains(&it.member))
+        {
+            finding.add_remark(&format!("at the end, {}", difference.description));
+        }
+    }
     if finding.signature.is_empty() {
         finding.signature = signature(finding, &calls);
     }
@@ -35,7 +45,16 @@ fn signature(finding: &Verdict, calls: &BTreeMap<u64, Call<'_>>) -> String {
             (Some(Outcome::Refused { message, .. }), _) => message,
             _ => "",
         };
-        format!("call/{}/{error}", words::op_name(call.op))
+        let event = subjects.delivery.as_ref().map_or("", |_| "/event");
+        let reason = subjects
+            .reason
+            .as_ref()
+            .map(|it| format!("/{}", it.kind.name()));
+        format!(
+            "call/{}/{error}{event}{}",
+            words::op_name(call.op),
+            reason.unwrap_or_default()
+        )
     } else if let Some(step) = &subjects.step {
         format!("step/{}", step.source)
     } else if !subjects.members.is_empty() {

@@ -29,6 +29,7 @@ pub(super) fn add(finding: &mut Verdict, history: &History, calls: &BTreeMap<u64
     let change = match named_changes.map(|it| it.number).max() {
         // A later change can seem to undo the named one, as when a deleted user is added again.
         Some(first) => changes.find(|it| it.number > first),
+        None if subjects.reason.is_some() => None,
         None => changes.find(|change| property.is_some_and(|it| can_explain(change, blamed, it))),
     };
     let alarm = active_alarm(calls, blamed).filter(|_| property != Some(Property::P24));
@@ -92,7 +93,7 @@ fn user_of<'h>(
 }
 
 /// Returns the changes of users, roles and permissions that may have changed the outcome of `call`.
-pub fn access_changes(
+fn access_changes(
     history: &History,
     calls: &BTreeMap<u64, Call<'_>>,
     call: &Call<'_>,

@@ -17,6 +17,7 @@ pub(crate) mod leases;
 pub(crate) mod locks;
 pub(crate) mod members;
 pub(crate) mod replay_rule;
+mod stream_violation;
 pub(crate) mod tokens;
 pub(crate) mod v2;
 pub(crate) mod watches;

@@ -4,11 +4,11 @@ use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::mvccpb::event::EventType;
 use gatehouse::pb::mvccpb::{Event, KeyValue};
+pub use gatehouse_judge::record::key_bytes::text_of as text;
 use gatehouse_judge::record::{
     Grant, GrantKind, Op, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchEventMetadata,
     WatchResponse,
 };
-use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
 
 /// Returns a reply that holds only the revision from `header`.
@@ -17,12 +17,6 @@ pub(super) fn header(header: Option<&pb::ResponseHeader>) -> Reply {
         revision: header.map_or(0, |header| header.revision),
         ..Reply::default()
     }
-}
-
-/// Converts bytes to text, replacing invalid UTF-8. Plans write only valid UTF-8, so a replacement character in the
-/// result indicates a bug.
-pub fn text(bytes: &[u8]) -> Text {
-    String::from_utf8_lossy(bytes).as_ref().into()
 }
 
 pub(super) fn pair(kv: &KeyValue) -> ReturnedKeyValue {

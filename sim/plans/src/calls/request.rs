@@ -263,7 +263,7 @@ pub(super) fn unsupported_op(op: &Op) -> Status {
 }
 
 pub(super) fn bytes(text: &str) -> Bytes {
-    Bytes::copy_from_slice(text.as_bytes())
+    Bytes::copy_from_slice(&record::key_bytes::bytes_of(text))
 }
 
 fn permission(grant: &Grant) -> Permission {

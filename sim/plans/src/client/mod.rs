@@ -11,7 +11,7 @@ mod retry;
 mod revisions;
 mod setup;
 
-pub use setup::{SetupFailure, set_up};
+pub use setup::{Logins, SetupFailure, set_up};
 
 use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
 use crate::environment::ClientEnvironment;
@@ -80,13 +80,16 @@ pub async fn run(
     planned: usize,
     name: String,
     number: u64,
+    logins: Logins,
 ) {
     let plan = Arc::clone(environment.plan());
+    let sessions = logins.0.get(&name).cloned().unwrap_or_default();
     let (index, planned) = (planned, &plan.clients[planned]);
     let caller = RecordingClient::new(&environment, name, planned.certificate.as_deref());
     let mut client = ClientRunner {
         members: planned.member.clone(),
         retry: planned.retry,
+        sessions,
         ..ClientRunner::new(environment, caller, number)
     };
     let mut position = 0;

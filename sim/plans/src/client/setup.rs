@@ -1,12 +1,13 @@
 //! Runs the set-up steps of a plan.
 
-use super::{ClientRunner, RETRY_PAUSE};
+use super::{ClientRunner, LoginSession, RETRY_PAUSE};
 use crate::calls::RecordingClient;
 use crate::environment::ClientEnvironment;
 use crate::plan::{MemberRole, MemberSelector, PlanStep, TIMEOUT_MS, batches};
 use futures_util::future::join_all;
 use gatehouse_judge::record::Outcome;
 use gatehouse_judge::{Refusal, words};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -24,16 +25,20 @@ pub enum SetupFailure {
 /// only one leader election and a few round trips. A slow plan and injected delays extend it.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs the plan's set-up steps in order, retrying each until it succeeds.
+/// The sessions of the clients that have a `user`, by the clients' names.
+#[derive(Clone, Default)]
+pub struct Logins(pub(super) Arc<BTreeMap<String, BTreeMap<String, LoginSession>>>);
+
+/// Runs the plan's set-up steps in order, and then the logins of its clients. Each call is retried until it succeeds.
 ///
 /// # Errors
 /// Returns an error if a step is rejected or the set-up times out.
-pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), SetupFailure> {
+pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<Logins, SetupFailure> {
     let plan = Arc::clone(environment.plan());
     let start = tokio::time::Instant::now();
     let limits = plan.time_limits();
     let planned =
-        Duration::from_millis(limits.recovery_ms + plan.setup.len() as u64 * limits.response_ms);
+        Duration::from_millis(limits.recovery_ms + plan.setup_calls() * limits.response_ms);
     let is_overdue = || start.elapsed() > SETUP_TIMEOUT.max(planned) + environment.injected_delay();
     while !environment.has_leader() {
         if is_overdue() {
@@ -53,7 +58,23 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
             .collect::<Result<(), _>>()?;
         client.join(lanes);
     }
-    Ok(())
+    let mut logins = BTreeMap::new();
+    for planned in &plan.clients {
+        let Some(login) = planned.user.as_ref().and_then(|user| plan.login_of(user)) else {
+            continue;
+        };
+        let step = PlanStep::plain(login);
+        client.members = plan.login_members(&planned.member);
+        for name in planned.names() {
+            client.caller = RecordingClient::new(&environment, &name, None);
+            (client.turn, client.sessions) = (0, BTreeMap::new());
+            client
+                .set_up(&step, limits.response_ms, &is_overdue)
+                .await?;
+            logins.insert(name, client.sessions.clone());
+        }
+    }
+    Ok(Logins(Arc::new(logins)))
 }
 
 impl ClientRunner {

@@ -59,6 +59,8 @@ pub(crate) fn empty_plan(
         shows: Vec::new(),
         checks: Vec::new(),
         limit_ms: LIMIT_MS,
+        users: None,
+        roles: BTreeMap::new(),
         setup: Vec::new(),
         tokens: SimpleTokenConfig::default(),
         tuning: BTreeMap::new(),

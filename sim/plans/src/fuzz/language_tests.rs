@@ -1,4 +1,4 @@
-//! Tests that generated plans use the whole language of plans. The words of that language are read from the errors with
+//! Tests that generated plans use the whole language of plans, and that the manual has it. The words of that language are read from the errors with
 //! which its types reject an unknown name, so a new call, option, fault or setting needs no entry here.
 
 use super::target::Target;
@@ -7,10 +7,15 @@ use super::{
     ETCD_PROFILES, FuzzProfile, SharedOrDisposableCluster, etcd_plan_with_range_stream, plan,
 };
 use crate::plan::{
-    ClientSpec, ClusterSpec, DelayWindow, EtcdLimit, ExternalJwt, ExtraCheck, FaultKind, FaultTime,
-    JwtConfig, NetworkSpec, Plan, SimpleTokenConfig, Stall, StepOptions, TokenForgery,
+    ClientSpec, ClusterSpec, DelayExplorationSettings, DelayWindow, EtcdLimit, ExpectedOutcome,
+    ExternalJwt, ExtraCheck, FaultKind, FaultTime, GreedyClient, GreedyKind, GreedySpec, Hold,
+    JwtConfig, JwtKeyRotationSchedule, LivenessCheck, MirrorFault, MirrorFaultKind, MirrorSpec,
+    MovingClient, NetworkSpec, Plan, ProviderTokenFlaw, RunExpectations, SimpleTokenConfig, Stall,
+    StepOptions, TokenForgery,
 };
-use gatehouse_judge::record::{GetOptions, HealthProbe, Op, PutOptions, WatchOptions};
+use gatehouse_judge::record::{
+    Compare, GetOptions, HealthProbe, Op, PutOptions, SortBy, V2Ask, WatchOptions,
+};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -18,7 +23,9 @@ use std::collections::BTreeSet;
 type Words = BTreeSet<String>;
 
 /// The words that no generated plan has, each for a reason.
-const NEVER_DRAWN: [&str; 4] = [
+const NEVER_DRAWN: [&str; 5] = [
+    // The generators log in with steps, so that faults can hit the logins.
+    "client.user",
     // The checker decides which outcome is right.
     "step.expect",
     // A generated plan need not test its removals.
@@ -201,4 +208,57 @@ fn every_target_draws_every_call_option_fault_and_setting_that_it_supports() {
         );
     }
     assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn manual_names_every_word_of_the_language() {
+    let pages = ["plans", "plan-reference", "explore", "testing-etcd"].map(|name| {
+        std::fs::read_to_string(format!(
+            "{}/../../docs/{name}.md",
+            env!("CARGO_MANIFEST_DIR")
+        ))
+        .unwrap()
+    });
+    let manual = pages.concat();
+    let code = manual.split('`').skip(1).step_by(2);
+    let named = BTreeSet::from_iter(
+        code.flat_map(|it| it.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c))),
+    );
+    let requests = expected::<V2Ask>("ask", json!({ "?": {} }));
+    let others = [
+        Vec::from_iter(
+            requests
+                .iter()
+                .flat_map(|it| expected::<V2Ask>(it, json!({ &it["ask.".len()..]: { "?": 1 } }))),
+        ),
+        requests,
+        fields::<Plan>("plan"),
+        fields::<Compare>("compare"),
+        fields::<LivenessCheck>("liveness"),
+        fields::<RunExpectations>("expect"),
+        fields::<DelayExplorationSettings>("race"),
+        fields::<Hold>("hold"),
+        fields::<JwtKeyRotationSchedule>("key_files"),
+        fields::<MirrorSpec>("mirror"),
+        fields::<MovingClient>("mirror.clients"),
+        fields::<MirrorFault>("mirror.faults"),
+        fields::<GreedySpec>("greedy"),
+        fields::<GreedyClient>("greedy.clients"),
+        expected::<GreedyKind>("greedy.kind", json!("?")),
+        expected::<MirrorFaultKind>("mirror.kind", json!("?")),
+        expected::<ProviderTokenFlaw>("flaw", json!("?")),
+        expected::<ExpectedOutcome>("step.expect", json!("?")),
+        expected::<SortBy>("sort_by", json!("?")),
+    ];
+    let mut words = Vec::from_iter(language().into_iter().chain(others.concat()));
+    // The manual lists the sequences without their common end.
+    words.retain(|word| {
+        !named.contains(
+            word.rsplit('.')
+                .next()
+                .unwrap()
+                .trim_end_matches("-sequence"),
+        )
+    });
+    assert_eq!(words, [""; 0]);
 }

@@ -105,6 +105,7 @@ pub(crate) fn insert_before_auth_enable(setup: &mut Vec<PlanStep>, op: Op) {
 pub(crate) fn new_client(name: &str, member: MemberSelector, steps: Vec<PlanStep>) -> ClientSpec {
     ClientSpec {
         name: name.to_owned(),
+        user: None,
         certificate: None,
         member,
         retry: false,

@@ -76,7 +76,7 @@ pub enum FaultKind {
         /// The member to resume.
         member: MemberSelector,
     },
-    /// Partitions the network between two groups of members. Clients can still reach both groups.
+    /// Partitions the network between two groups of members and clients. Other clients still reach both groups.
     Partition {
         /// The members of the first group.
         a: Vec<MemberSelector>,
@@ -114,7 +114,7 @@ pub enum FaultKind {
         /// The new one-way latency, in milliseconds.
         ms: RandomRange,
     },
-    /// Slows down the network links between two groups of members.
+    /// Slows down the network links between two groups of members and clients.
     SlowLink {
         /// The members of the first group.
         a: Vec<MemberSelector>,

@@ -1,6 +1,7 @@
 //! The members that a fault hits, and references to them: `member = { fault = 1 }`.
 
 use super::{FaultKind, MemberSelector, Plan};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 impl Plan {
@@ -14,6 +15,18 @@ impl Plan {
         let mut plan = self.clone();
         plan.selectors_mut()
             .any(|it| matches!(it, MemberSelector::HitBy { .. }))
+    }
+
+    /// Returns the names of the clients that a `partition` or a `slow-link` names.
+    pub fn clients_in_faults(&self) -> BTreeSet<&str> {
+        let groups = self.faults.iter().flat_map(|fault| match &fault.kind {
+            FaultKind::Partition { a, b, .. } | FaultKind::SlowLink { a, b, .. } => vec![a, b],
+            _ => Vec::new(),
+        });
+        groups
+            .flatten()
+            .filter_map(MemberSelector::client)
+            .collect()
     }
 
     /// Prepares the removal of the faults at the indexes `removed`. A reference to one of them becomes that fault's own
@@ -57,16 +70,26 @@ impl MemberSelector {
         }
     }
 
+    /// Returns the client's name, if this selects a client.
+    pub fn client(&self) -> Option<&str> {
+        match self {
+            MemberSelector::Client(name) => Some(name),
+            _ => None,
+        }
+    }
+
     /// Chooses the members of the two groups of a `partition` or `slow-link`. A member that is in both stays in the
-    /// first. Returns `None` if that leaves the second group empty.
+    /// first. Returns `None` if that leaves the second group without members and clients.
     pub fn choose_groups(
         groups: [&[MemberSelector]; 2],
         mut choose: impl FnMut(&MemberSelector) -> u64,
     ) -> Option<[Vec<u64>; 2]> {
         let mut member = |it: &MemberSelector| it.number().unwrap_or_else(|| choose(it));
-        let [a, mut b] = groups.map(|group| Vec::from_iter(group.iter().map(&mut member)));
+        let is_member = |it: &&MemberSelector| it.client().is_none();
+        let [a, mut b] =
+            groups.map(|group| Vec::from_iter(group.iter().filter(is_member).map(&mut member)));
         b.retain(|member| !a.contains(member));
-        (!b.is_empty()).then_some([a, b])
+        (!b.is_empty() || groups[1].iter().any(|it| it.client().is_some())).then_some([a, b])
     }
 }
 

@@ -5,6 +5,7 @@
 //! Parsing rejects unknown fields and reports their line. [`Plan::check`] rejects values that cannot be run. This
 //! module does not run plans.
 
+mod accounts;
 mod all_steps;
 mod audit;
 mod bug_entries;
@@ -18,6 +19,8 @@ mod fault_targets;
 mod greedy;
 mod hold;
 mod jwt;
+mod keys;
+mod member_selector;
 mod mirror;
 mod order;
 mod race;
@@ -33,6 +36,7 @@ mod time_limits;
 mod variation;
 mod write;
 
+pub use accounts::{DeclaredGrant, DeclaredRoles, DeclaredUsers};
 pub use audit::AuditLevel;
 pub use bug_entries::{
     BUG_ENTRIES, BugEntry, ShowingScenario, absent_bugs, check_bug_name, select_bugs,
@@ -49,6 +53,7 @@ pub use hold::{HeldAt, Hold};
 pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
 };
+pub use member_selector::{MemberRole, MemberSelector};
 pub use mirror::{MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient};
 pub use order::{RaceEvent, RaceOrder};
 pub use race::{Dependency, LabelledStep, Race};
@@ -57,7 +62,8 @@ pub use read::{PlanReadError, read};
 pub use staleness::MaxStaleness;
 pub(crate) use step::batches;
 pub use step::{
-    ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS, TokenForgery,
+    DEFAULT_SESSION, ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS,
+    TokenForgery,
 };
 pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation, ScheduledCrash};
 pub use write::text;
@@ -74,7 +80,7 @@ pub const VERSION: u32 = 1;
 
 /// A complete description of a run, except for its seed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, remote = "Self")]
 pub struct Plan {
     /// Version of the plan format. Must equal [`VERSION`].
     pub version: u32,
@@ -111,6 +117,12 @@ pub struct Plan {
     /// until it succeeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<PlanStep>,
+    /// The users besides `root`. Only a file has them: parsing replaces them by steps at the end of `setup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<DeclaredUsers>,
+    /// The roles of those users, which parsing replaces too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub roles: DeclaredRoles,
     /// The number of members and their configuration.
     #[serde(default)]
     pub cluster: ClusterSpec,
@@ -364,6 +376,9 @@ fn default_liveness_key() -> String {
 pub struct ClientSpec {
     /// The client's name in histories and reports.
     pub name: String,
+    /// The user as whom the client logs in, at the end of the set-up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// The common name (CN) in the client's TLS certificate. It is used only if the cluster uses TLS. By default, the
     /// client has a certificate that names no user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -465,49 +480,6 @@ impl ClientSpec {
                 .is_some_and(|copy: u64| (1..=copies).contains(&copy)),
         }
     }
-}
-
-/// Selects the member that a call or fault targets: `2`, `[1, 3]` (round-robin), `"any"`, `"leader"`, `"follower"`,
-/// `"last-follower"` or `{ fault = 1 }`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(
-    untagged,
-    deny_unknown_fields,
-    expecting = "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\", \"last-follower\" or { fault = N }"
-)]
-pub enum MemberSelector {
-    /// The member with this number.
-    One(u64),
-    /// Selects the listed members in turn (round-robin).
-    Rotate(Vec<u64>),
-    /// Selects the member by its raft role at the time of the call or fault, for example the current leader.
-    Named(MemberRole),
-    /// The member that a fault hits. It is chosen once, when the fault or a reference to it first needs it.
-    HitBy {
-        /// Position of the fault in the plan, from 1.
-        fault: usize,
-    },
-}
-
-impl Default for MemberSelector {
-    fn default() -> MemberSelector {
-        MemberSelector::Named(MemberRole::Any)
-    }
-}
-
-/// Selects a member by its raft role at the time of a call or fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum MemberRole {
-    /// Any member, chosen at random each time.
-    Any,
-    /// The member that most recently became leader.
-    Leader,
-    /// Any member except the leader, chosen at random each time.
-    Follower,
-    /// The follower with the highest member number. This choice is not random, so a fault and a client can both use it
-    /// to target the same follower.
-    LastFollower,
 }
 
 /// A delay that the simulator injects at a named point in the server's code, so that other events can overtake the

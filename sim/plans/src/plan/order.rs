@@ -82,6 +82,16 @@ impl RaceOrder {
         rest.any(|it| *it == second)
     }
 
+    /// Returns how far the two steps overlap: the number of one step's events before the other is answered, whichever is
+    /// lower. It is 0 if one step follows the other.
+    pub fn overlap(&self) -> usize {
+        let before = |end: RaceEvent| {
+            let earlier = self.0.iter().take_while(|it| **it != end);
+            earlier.filter(|it| it.is_change != end.is_change).count()
+        };
+        before(RaceEvent::CHANGE_ANSWERED).min(before(RaceEvent::CALL_ANSWERED))
+    }
+
     /// Whether the event occurs.
     pub fn contains(&self, event: RaceEvent) -> bool {
         self.0.contains(&event)

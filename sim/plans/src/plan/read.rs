@@ -1,6 +1,7 @@
 //! Reads a plan from a file. Errors name the file, line, column and field.
 
-use super::{Plan, PlanError};
+use super::{Plan, PlanError, keys};
+use gatehouse_judge::history_file::{HistoryError, load_history};
 use gatehouse_judge::input_file;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,12 @@ pub enum PlanReadError {
         /// The parse error.
         cause: Box<toml::de::Error>,
     },
+    /// The file is named like a history, but cannot be read as one.
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    /// The history does not contain its plan.
+    #[error("{0}: this history does not contain its plan")]
+    NoPlan(PathBuf),
     /// The file parses, but the plan fails validation.
     #[error("{path}: {cause}")]
     Plan {
@@ -45,7 +52,7 @@ pub enum PlanReadError {
     },
 }
 
-/// Reads and validates the plan in the file at `path`.
+/// Reads and validates the plan in the file at `path`, which can also be a history that the simulator has stored.
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is too large, does not parse, or holds an invalid plan.
@@ -53,11 +60,15 @@ pub fn read(path: &Path) -> Result<Plan, PlanReadError> {
     parse(path, &read_text(path)?)
 }
 
-/// Reads the file at `path` as text.
+/// Reads the text of the plan in the file at `path`.
 ///
 /// # Errors
 /// Returns [`PlanReadError::Io`] if reading fails, or [`PlanReadError::TooLarge`] if the file exceeds the size limit.
 pub(super) fn read_text(path: &Path) -> Result<String, PlanReadError> {
+    if path.extension() == Some("jsonl".as_ref()) {
+        let plan = load_history(path)?.header.plan;
+        return plan.ok_or_else(|| PlanReadError::NoPlan(path.to_owned()));
+    }
     let io = |cause| PlanReadError::Io {
         path: path.to_owned(),
         cause,
@@ -92,9 +103,19 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Plan, PlanReadError> {
         path: path.to_owned(),
         cause: Box::new(cause),
     })?;
-    plan.check().map_err(|cause| PlanReadError::Plan {
+    let invalid = |cause| PlanReadError::Plan {
         path: path.to_owned(),
         cause,
-    })?;
+    };
+    plan.check().map_err(invalid)?;
+    if let Some(escape) = keys::misleading_escape(text, || super::text(&plan)) {
+        let digits = &escape[2..];
+        return Err(invalid(PlanError {
+            field: escape.to_owned(),
+            problem: format!(
+                "this is a character, which has two bytes in UTF-8; write [0x{digits}] for the byte, or \\u00{digits} for the character"
+            ),
+        }));
+    }
     Ok(plan)
 }

@@ -4,6 +4,8 @@
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
 use std::marker::PhantomData;
 
+type AddDefaults = fn(&toml::Table, &mut toml::Table) -> Result<(), String>;
+
 /// Deserialises one table into two values. The fields whose names are listed in `own` become the value of type `Own`.
 /// All other fields become the value of type `Rest`. Both types must reject unknown fields.
 pub(super) fn split<'de, D, Own, Rest>(
@@ -15,14 +17,14 @@ where
     Own: DeserializeOwned,
     Rest: DeserializeOwned,
 {
-    split_with_defaults(deserializer, own, |_, _| ())
+    split_with_defaults(deserializer, own, |_, _| Ok(()))
 }
 
-/// Like [`split`], but `add_defaults` first gets the fields of `Own`, and may add to those of `Rest`.
+/// Like [`split`], but `add_defaults` first gets the fields of `Own`, and may change those of `Rest`.
 pub(super) fn split_with_defaults<'de, D, Own, Rest>(
     deserializer: D,
     own: &'static [&'static str],
-    add_defaults: fn(&toml::Table, &mut toml::Table),
+    add_defaults: AddDefaults,
 ) -> Result<(Own, Rest), D::Error>
 where
     D: Deserializer<'de>,
@@ -40,7 +42,7 @@ where
 /// its work inside `visit_map`, because only errors raised there get the line number of the table.
 struct TomlTableSplitVisitor<Own, Rest> {
     own: &'static [&'static str],
-    add_defaults: fn(&toml::Table, &mut toml::Table),
+    add_defaults: AddDefaults,
     types: PhantomData<(Own, Rest)>,
 }
 
@@ -63,7 +65,7 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
             };
             table.insert(name, value);
         }
-        (self.add_defaults)(&mine, &mut others);
+        (self.add_defaults)(&mine, &mut others).map_err(A::Error::custom)?;
         let own = deserialize(&mine).map_err(A::Error::custom)?;
         let rest = deserialize(&others).map_err(|mut message| {
             if message.starts_with("unknown field") {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub const TIMEOUT_MS: u64 = 2_000;
 
 /// Default for the `session` field of a step. That field is the name under which a client stores an auth token.
-const DEFAULT_SESSION: &str = "default";
+pub const DEFAULT_SESSION: &str = "default";
 
 /// One step of a client or of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -178,6 +178,8 @@ pub enum ExpectedOutcome {
     InvalidToken,
     /// The member cannot serve the call now.
     Unavailable,
+    /// The call gets no answer in time.
+    Timeout,
     /// The watch is created, and its member cancels it before the client stops listening.
     Cancelled,
     /// The watch is created, and stays open until the client stops listening.
@@ -193,6 +195,7 @@ impl ExpectedOutcome {
             ExpectedOutcome::Denied => "denied",
             ExpectedOutcome::InvalidToken => "invalid-token",
             ExpectedOutcome::Unavailable => "unavailable",
+            ExpectedOutcome::Timeout => "timeout",
             ExpectedOutcome::Cancelled => "cancelled",
             ExpectedOutcome::Open => "open",
         }
@@ -208,10 +211,23 @@ impl ExpectedOutcome {
         matches!(self, ExpectedOutcome::Cancelled | ExpectedOutcome::Open)
     }
 
+    /// A client also gives up if it cannot connect, or gets no answer to a ping. Those errors have other codes.
+    fn is_expected_timeout(self, outcome: &Outcome) -> bool {
+        let (Outcome::Unknown { code, message } | Outcome::Refused { code, message }) = outcome
+        else {
+            return false;
+        };
+        let has_timed_out = ["timed out", "no answer in"]
+            .iter()
+            .any(|it| message.contains(it));
+        self == ExpectedOutcome::Timeout && (code == "DeadlineExceeded" || has_timed_out)
+    }
+
     /// Returns whether `outcome` can be compared with this expectation. That is not so if it is unknown, if the member
     /// was unreachable, or if a watch whose end matters has lost its stream.
     pub fn is_decided_by(self, outcome: &Outcome) -> bool {
         match outcome {
+            _ if self.is_expected_timeout(outcome) => true,
             Outcome::Unknown { code, .. } => {
                 self == ExpectedOutcome::Unavailable && ExpectedOutcome::is_unavailable(code)
             }
@@ -244,6 +260,7 @@ impl ExpectedOutcome {
         match self {
             ExpectedOutcome::Ok | ExpectedOutcome::Cancelled | ExpectedOutcome::Open => false,
             ExpectedOutcome::Refused => true,
+            ExpectedOutcome::Timeout => self.is_expected_timeout(outcome),
             ExpectedOutcome::Denied => code == "PermissionDenied",
             ExpectedOutcome::InvalidToken => is_refusal(Refusal::InvalidToken),
             ExpectedOutcome::Unavailable => ExpectedOutcome::is_unavailable(code),
@@ -253,7 +270,10 @@ impl ExpectedOutcome {
 
 impl<'de> Deserialize<'de> for PlanStep {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PlanStep, D::Error> {
-        let (when, op) = split_with_defaults(deserializer, &OPTION_FIELDS, default_revision)?;
+        let (when, op) = split_with_defaults(deserializer, &OPTION_FIELDS, |options, op| {
+            default_revision(options, op);
+            super::keys::expand(op)
+        })?;
         Ok(PlanStep { op, when })
     }
 }
@@ -389,6 +409,7 @@ mod tests {
             ExpectedOutcome::Denied,
             ExpectedOutcome::InvalidToken,
             ExpectedOutcome::Unavailable,
+            ExpectedOutcome::Timeout,
             ExpectedOutcome::Cancelled,
             ExpectedOutcome::Open,
         ] {

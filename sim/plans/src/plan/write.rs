@@ -1,6 +1,6 @@
 //! Formats a plan as TOML in the style of the scenario files, with one step per line.
 
-use super::Plan;
+use super::{Plan, keys};
 use std::fmt::Write as _;
 use toml::Value;
 
@@ -9,8 +9,10 @@ const LEADING_FIELDS: [&str; 4] = ["version", "name", "why", "seeds"];
 
 /// Formats `plan` as TOML. `super::read` parses the result to the same plan.
 pub fn text(plan: &Plan) -> String {
-    let mut table =
-        toml::Table::try_from(plan).expect("every value in a plan can be represented in TOML");
+    let short = plan.with_declared_accounts();
+    let mut table = toml::Table::try_from(short.as_ref().unwrap_or(plan))
+        .expect("every value in a plan can be represented in TOML");
+    let accounts = ["roles", "users"].map(|name| Some((name, table.remove(name)?)));
     let mut take = |name: &str| match table.remove(name) {
         Some(Value::Array(all)) => all,
         _ => Vec::new(),
@@ -30,6 +32,9 @@ pub fn text(plan: &Plan) -> String {
         write_field(&mut text, name, value);
     }
     write_list(&mut text, "setup", &setup);
+    for (name, all) in accounts.iter().flatten() {
+        write_accounts(&mut text, name, all);
+    }
     for (name, section) in &sections {
         write_section(&mut text, &format!("[{name}]"), section);
     }
@@ -46,6 +51,22 @@ pub fn text(plan: &Plan) -> String {
         }
     }
     text
+}
+
+/// Appends a line for each user or role.
+fn write_accounts(text: &mut String, name: &str, all: &Value) {
+    if all.as_table().is_some_and(toml::Table::is_empty) {
+        write_field(text, name, all);
+    }
+    for (account, list) in all.as_table().into_iter().flatten() {
+        let items = list.as_array().into_iter().flatten().map(format_step);
+        let key = toml_writer::ToTomlKey::to_toml_key(account);
+        let _ = writeln!(
+            text,
+            "{name}.{key} = [{}]",
+            Vec::from_iter(items).join(", ")
+        );
+    }
 }
 
 fn write_section(text: &mut String, heading: &str, section: &Value) {
@@ -82,9 +103,10 @@ fn write_list(text: &mut String, name: &str, all: &[Value]) {
 
 /// Formats a plan step as a TOML inline table. The field `do`, which names the operation, comes first.
 fn format_step(step: &Value) -> String {
-    let Some(fields) = step.as_table() else {
+    let Some(mut fields) = step.as_table().cloned() else {
         return step.to_string();
     };
+    keys::shorten(&mut fields);
     let (does, others): (Vec<_>, Vec<_>) = fields.iter().partition(|(name, _)| *name == "do");
     let fields = does.into_iter().chain(others);
     let fields: Vec<String> = fields

@@ -20,6 +20,11 @@ pub(super) fn without_each_setting(plan: &Plan) -> Vec<Plan> {
     settings.faults.clear();
     settings.windows.clear();
     let mut plans = without_each_field(&settings);
+    // Without these, the plan would test less after the fix, or be undecided.
+    plans.retain(|it| {
+        it.variation.order == plan.variation.order
+            && it.expect.failing_steps == plan.expect.failing_steps
+    });
     for smaller in &mut plans {
         (smaller.setup, smaller.clients) = (plan.setup.clone(), plan.clients.clone());
         (smaller.faults, smaller.windows) = (plan.faults.clone(), plan.windows.clone());
@@ -86,7 +91,9 @@ fn smaller_values(value: &Value, name: &str) -> Vec<Value> {
         values.push(value);
     };
     for (key, field) in value.as_table().into_iter().flatten() {
-        if !KEPT.contains(&key.as_str()) {
+        // Without its role, a member would be chosen at random, and the plan would depend on its seed.
+        let is_role = key == "member" && field.is_str();
+        if !KEPT.contains(&key.as_str()) && !is_role {
             add(&|it| drop(it.as_table_mut().and_then(|it| it.remove(key))));
         }
         for smaller in smaller_values(field, key) {

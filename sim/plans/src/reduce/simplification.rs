@@ -3,8 +3,8 @@
 
 use super::fields;
 use crate::plan::{
-    ClientSpec, ClusterSpec, Fault, GreedyClient, GreedySpec, InjectedStall, NetworkSpec, Plan,
-    PlanStep, RandomRange, SimpleTokenConfig, Stall,
+    ClientSpec, ClusterSpec, Fault, GreedyClient, GreedySpec, InjectedStall, MemberSelector,
+    NetworkSpec, Plan, PlanStep, RandomRange, SimpleTokenConfig, Stall,
 };
 use gatehouse_judge::record::Op;
 use std::collections::BTreeSet;
@@ -210,7 +210,13 @@ fn simplify_steps(plan: &Plan) -> Vec<Plan> {
             with_change(&|step| step.when.after_ms = None),
             with_change(&|step| step.when.after_ms = step.when.after_ms.map(half)),
             with_change(&|step| step.when.timeout_ms = None),
-            with_change(&|step| step.when.member = None),
+            with_change(&|step| {
+                drop(
+                    step.when
+                        .member
+                        .take_if(|it| !matches!(it, MemberSelector::Named(_))),
+                )
+            }),
             with_change(&|step| step.when.unread_ms = None),
             with_change(&|step| step.when.label = None),
         ]);

@@ -40,7 +40,7 @@ pub(super) struct StoredRun<'s> {
     file: &'s Path,
     history: &'s History,
     plan: Option<StoredPlan>,
-    name: String,
+    pub(super) name: String,
 }
 
 impl<'s> StoredRun<'s> {
@@ -65,6 +65,7 @@ impl<'s> StoredRun<'s> {
     fn plan_text(&self) -> Option<String> {
         match self.plan.as_ref()? {
             StoredPlan::Generated(_, plan) => Some(plan::text(plan)),
+            StoredPlan::File(file) if file == self.file => self.history.header.plan.clone(),
             StoredPlan::File(file) => std::fs::read_to_string(file).ok(),
             StoredPlan::Scenario => scenarios::text_of(&self.history.header.scenario),
         }

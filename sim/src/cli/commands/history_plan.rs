@@ -1,4 +1,7 @@
-//! Finds the plan of a stored history by its hash, so that the history can stand for its run on the command line.
+//! Finds the plan of a stored history, so that the history can stand for its run on the command line.
+//!
+//! The history contains its plan, unless an earlier release wrote it. A plan with the same hash is preferred, because its
+//! runs have their usual names.
 
 use super::CommandError;
 use super::selection::generated_plans;
@@ -72,6 +75,12 @@ fn find_plan_with_hash(file: &Path, header: &Header, hash: Option<&str>) -> Opti
     generated()
         .or_else(|| stored().map(StoredPlan::File))
         .or_else(|| scenario().map(|_| StoredPlan::Scenario))
+        .or_else(|| {
+            header
+                .plan
+                .as_ref()
+                .map(|_| StoredPlan::File(file.to_owned()))
+        })
 }
 
 /// If `selection` names a history file, replaces it by that run's plan and seed, and applies its options. Returns

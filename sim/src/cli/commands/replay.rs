@@ -8,7 +8,6 @@ use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::member_states;
-use crate::cli::report_directory::keep_plan;
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::run::{Goal, test};
 use std::io::Write;
@@ -47,10 +46,7 @@ pub(crate) fn execute(
         let mismatch = args.plan_mismatch.as_deref();
         run.set_undecided(Goal::verdict(mismatch.map(|it| (Goal::RequestedRuns, it))));
         name = selected.name(&run.name());
-        let history = report.add_run(&run, &name)?;
-        if let Some(history) = history {
-            keep_plan(&history, &spec.plan)?;
-        }
+        report.add_run(&run, &name)?;
         if let Some(stored) = stored_failure {
             let is_same = |it: &Verdict| (it.kind, &it.property) == (stored.kind, &stored.property);
             let result = match is_same(&run.verdict) || run.notes.failures.iter().any(is_same) {

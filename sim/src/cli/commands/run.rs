@@ -9,14 +9,12 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
-use crate::cli::report_directory::keep_plan;
 use crate::cli::seed_args::{SeedArgs, SeedSequence};
-use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::plural::counted;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::quoting::quoted;
-use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, test_each};
+use gatehouse_sim::run::{RunOptions, RunSpec, test_each};
 use gatehouse_sim::run_name;
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -175,7 +173,9 @@ pub(crate) fn execute(
                 comparison.require_whole_plan(&spec.plan, &run);
             }
             auth_decisions += run.auth_decisions();
-            stored = add_run(&mut report, &run, (file, &spec.plan), may_be_edited);
+            stored = report
+                .add_run(&run, &run_name::of(file, &run.name()))
+                .map(drop);
             if let (Ok(()), Some(comparison)) = (&stored, &mut comparison) {
                 stored = comparison.add(&run, &mut report);
                 is_decided = comparison.is_decided();
@@ -230,20 +230,6 @@ fn arrange_table(report: &mut RunReporter<'_, impl Write>, scenarios: &[Scenario
         } else if let Some(folder) = scenarios::topic_of(name) {
             report.table.folders.insert(name.clone(), folder);
         }
-    }
-}
-
-fn add_run(
-    report: &mut RunReporter<'_, impl Write>,
-    run: &FinishedRun,
-    (file, plan): (&Path, &Plan),
-    may_be_edited: bool,
-) -> Result<(), CommandError> {
-    match report.add_run(run, &run_name::of(file, &run.name()))? {
-        Some(history) if may_be_edited || run.verdict.kind != VerdictKind::Ok => {
-            Ok(keep_plan(&history, plan)?)
-        }
-        _ => Ok(()),
     }
 }
 

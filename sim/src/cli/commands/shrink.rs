@@ -17,7 +17,7 @@ use gatehouse_plans::findings::{Reproduction, ShrunkPlanStats};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{FinishedRun, run};
-use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
+use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, removed_parts, shrink};
 use serde::Serialize;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -40,6 +40,11 @@ pub(crate) struct MinimisationSummary {
     wall_ms: u128,
     pub(super) plan: PathBuf,
     sentence: String,
+    /// The parts of the plan that the failure did not need.
+    not_needed: Vec<String>,
+    /// The headline of the original failure, if the minimised plan has another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_symptom: Option<String>,
     #[serde(skip)]
     history: Option<PathBuf>,
     /// The number of the failing step of a sequence, before and after.
@@ -128,13 +133,17 @@ pub(crate) fn shrink_and_save(
     // The history must name the minimised plan, since that is the plan that reproduces it.
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
+    run.plan = smaller.clone().into();
     let history = directory.store_if_needed(&run)?;
     if let Some(history) = history.as_ref().filter(|_| args.etcd.is_some()) {
         // The page of the history then shows and names this plan.
         write_plan(history, &smaller)?;
     }
     let failed_step = |run: &FinishedRun| run.failed_step().map(|step| step.number);
+    let symptom = |run: &FinishedRun| run.verdict.headline.replace(char::is_numeric, "");
     Ok(MinimisationOutcome::Stored(MinimisationSummary {
+        not_needed: removed_parts(plan, &smaller),
+        former_symptom: (symptom(failed) != symptom(&run)).then(|| failed.verdict.headline.clone()),
         sequence_steps: failed_step(failed).zip(failed_step(&run)),
         scenario: run.scenario,
         seed: run.seed,
@@ -199,8 +208,15 @@ impl MinimisationSummary {
             (None, 0) => "reduced to".to_owned(),
             (None, steps) => format!("{steps} steps reduced to {} steps and", self.shrunk_ops),
         };
+        let changed = self
+            .former_symptom
+            .as_ref()
+            .map(|it| format!("\n    the symptom has changed; it was: {it}"));
+        let not_needed = (!self.not_needed.is_empty())
+            .then(|| format!("\n    not needed: {}", self.not_needed.join(", ")));
+        let notes = String::from_iter(changed.into_iter().chain(not_needed));
         format!(
-            "{}: {reduced} {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
+            "{}: {reduced} {} fault(s), in {} runs and {:.1} s\n    {}{notes}\n    again: {} replay {}{}",
             self.scenario,
             self.shrunk_faults,
             self.runs,

@@ -11,17 +11,19 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::json_line;
+use crate::cli::output::{json_line, print_wrapped};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
-use gatehouse_sim::run::{FinishedRun, SEQUENCES, run};
+use gatehouse_sim::explore::{OrderSummary, explore_orders};
+use gatehouse_sim::run::{FinishedRun, PlanProof, SEQUENCES, run};
 use gatehouse_sim::shrink::can_shrink;
 use gatehouse_sim::why::{BranchComparison, FailureExplanation, explain};
 use gatehouse_sim::{plan, report};
 use serde::Serialize;
+use serde_json::json;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -40,7 +42,9 @@ struct WhyCommandJsonOutput<'w> {
     property: Option<&'w str>,
     bug: Option<&'static str>,
     #[serde(flatten)]
-    explanation: &'w FailureExplanation,
+    explanation: Option<&'w FailureExplanation>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    orders: Option<&'w OrderSummary>,
     page: &'w Path,
 }
 
@@ -68,17 +72,28 @@ pub(crate) fn execute(
     }
     let jobs = u32::try_from(args.jobs).unwrap_or(1);
     let mut progress = ProgressDisplay::up_to(RUNS_ESTIMATE, jobs, args.log.is_some());
-    let explained = explain(&spec, &run, args.jobs, &mut || {
+    let mut advance = || {
         progress.advance(String::new);
         interrupt.flow()
-    });
+    };
+    // An order leaves nothing to chance, so the other orders explain it.
+    let explained = match spec.plan.variation.order {
+        Some(_) => {
+            let result = explore_orders(&spec, args.jobs, &mut PlanProof::default(), |_| advance());
+            Ok((
+                None,
+                result.filter(|it| it.is_complete).map(|it| it.summary),
+            ))
+        }
+        None => explain(&spec, &run, args.jobs, &mut advance).map(|it| (it, None)),
+    };
     progress.clear();
-    let explanation = match explained {
-        Ok(Some(explanation)) => explanation,
-        Ok(None) => {
+    let (explanation, orders) = match explained {
+        Ok((None, None)) => {
             let kept = format!("interrupted; the plan is kept as {}", plan_file.display());
             return print_verdict(ExitStatus::Undecided, false, &kept, args, out);
         }
+        Ok(explained) => explained,
         Err(divergent) => {
             print_stderr(&format!("{name}: {divergent}"));
             return Ok(ExitStatus::Nondeterminism);
@@ -92,37 +107,47 @@ pub(crate) fn execute(
     let page = plan_file.with_extension("why.html");
     let mut content = report::RunPage::new(&run.history, &run.verdict, &run.notes.failures);
     (content.name, content.again) = (name.clone(), vec![replay.clone()]);
-    (content.plan, content.why) = (
-        Some(plan::text(&spec.plan)),
-        serde_json::to_value(&explanation).ok(),
-    );
-    let html = content.to_html();
-    std::fs::write(&page, html).map_err(with_path(&page))?;
+    content.plan = Some(plan::text(&spec.plan));
+    content.why = explanation.as_ref().map(|it| json!(it));
+    content.orders = orders.as_ref().map(|it| json!(it));
+    std::fs::write(&page, content.to_html()).map_err(with_path(&page))?;
+    let output = WhyCommandJsonOutput {
+        scenario: &run.scenario,
+        seed: run.seed,
+        verdict: run.verdict.kind,
+        property: run.verdict.property.as_deref(),
+        bug: run.bug,
+        explanation: explanation.as_ref(),
+        orders: orders.as_ref(),
+        page: &page,
+    };
     match args.format {
-        OutputFormat::Json => json_line(
-            out,
-            &WhyCommandJsonOutput {
-                scenario: &run.scenario,
-                seed: run.seed,
-                verdict: run.verdict.kind,
-                property: run.verdict.property.as_deref(),
-                bug: run.bug,
-                explanation: &explanation,
-                page: &page,
-            },
-        )?,
-        OutputFormat::Text => {
-            print_explanation(out, &run, &explanation, &replay)?;
-            print_confirmation(out, &run, &explanation)?;
-            writeln!(
-                out,
-                "plan: {}\npage: {}",
-                plan_file.display(),
-                page.display()
-            )?;
-        }
+        OutputFormat::Json => json_line(out, &output)?,
+        OutputFormat::Text => print_text(out, &output, &run, (&replay, &plan_file))?,
     }
     Ok(ExitStatus::Success)
+}
+
+fn print_text(
+    out: &mut impl Write,
+    output: &WhyCommandJsonOutput<'_>,
+    run: &FinishedRun,
+    (replay, plan_file): (&str, &Path),
+) -> io::Result<()> {
+    if let Some(explanation) = output.explanation {
+        print_explanation(out, run, explanation, replay)?;
+        print_confirmation(out, run, explanation)?;
+    }
+    if let Some(conclusion) = output.orders.and_then(|it| it.conclusion.as_ref()) {
+        print_wrapped(out, format_args!("the race {conclusion}"))?;
+        writeln!(out, "confirm a fix with `explore`, which runs every order")?;
+    }
+    writeln!(
+        out,
+        "plan: {}\npage: {}",
+        plan_file.display(),
+        output.page.display()
+    )
 }
 
 fn check_can_explain(run: &FinishedRun, name: &str) -> Result<(), CommandError> {
@@ -242,13 +267,6 @@ fn print_confirmation(
         ..
     } = explanation;
     let variation = &run.notes.variation;
-    if variation.order.is_some() {
-        return writeln!(
-            out,
-            "without its order, the plan fails on {other_failures} of {other_seeds} other seeds; confirm a fix with \
-             `explore`, which runs every order"
-        );
-    }
     if variation.has_schedule() {
         let crash = variation.crash.map_or("", |_| " --crashes 1");
         return writeln!(

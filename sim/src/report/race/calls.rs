@@ -29,6 +29,7 @@ pub(super) fn steps<'h>(history: &'h History, subjects: &RaceSubjects<'h>) -> Ve
         scan.add_event(&event.what);
     }
     scan.steps.dedup_by(|one, other| one.text == other.text);
+    scan.steps.extend(scan.delivery());
     scan.steps
 }
 
@@ -186,11 +187,29 @@ impl<'h> CallScan<'_, 'h> {
         Some(self.message(number, call, label.to_owned(), text))
     }
 
+    fn delivery(&self) -> Option<RaceStep> {
+        let delivery = self.subjects.found.delivery.as_ref()?;
+        let call = self.subjects.named_call(self.subjects.blamed?)?;
+        let event = shortened(&delivery.event);
+        let text = format!(
+            "n{} delivers {event} to {}",
+            call.member,
+            self.describe(call.number)
+        );
+        Some(RaceStep {
+            at_us: delivery.at_us,
+            event: usize::MAX,
+            kind: "event",
+            importance: Importance::Cause,
+            ..self.message(call.number, call, event, text)
+        })
+    }
+
     /// Only a run with holds records the time of a check.
     fn check(&self, number: u64) -> Option<RaceStep> {
         let member = self.subjects.named_call(number)?.member;
         let index = self.applied.get(&member).copied().unwrap_or_default();
-        let (subject, lag) = (self.describe(number), self.lag(index));
+        let (subject, lag) = (self.describe(number), self.lag(number, index));
         let text = format!("n{member} checks {subject}; it has applied index {index}{lag}");
         let mut step = self.decision(Some(number), member, "checks".to_owned(), text);
         step.importance = match step.is_blamed || self.subjects.is_login(number) {
@@ -204,7 +223,7 @@ impl<'h> CallScan<'_, 'h> {
         let call = self.subjects.named_call(number)?;
         let (member, is_login) = (call.member, matches!(call.op, Op::Login { .. }));
         let index = self.applied.get(&member).copied().unwrap_or_default();
-        let (subject, lag) = (self.describe(number), self.lag(index));
+        let (subject, lag) = (self.describe(number), self.lag(number, index));
         let checked = if is_login {
             "has checked the password, and "
         } else {
@@ -223,7 +242,7 @@ impl<'h> CallScan<'_, 'h> {
 
     fn read(&self, number: u64, index: u64) -> Option<RaceStep> {
         let member = self.subjects.named_call(number)?.member;
-        let (subject, lag) = (self.describe(number), self.lag(index));
+        let (subject, lag) = (self.describe(number), self.lag(number, index));
         let applied = self
             .applied
             .get(&member)
@@ -238,28 +257,27 @@ impl<'h> CallScan<'_, 'h> {
         Some(self.decision(Some(number), member, format!("answers from {index}"), text))
     }
 
-    /// Says what a state at `index` lacks, if some member has applied a named call or a change of the blamed caller's access.
-    fn lag(&self, index: u64) -> String {
+    /// Says which named call a state at `index` lacks, if that can explain the wrong answer.
+    fn lag(&self, number: u64, index: u64) -> String {
         let later = self.entries.range(index.saturating_add(1)..);
-        let Some((committed, _)) = later.clone().next_back() else {
-            return String::new();
-        };
-        let mut calls = later.filter_map(|(_, entry)| {
-            Some((*self.calls_by_request_id.get(&entry.request_id)?, *entry))
+        let missing = later.clone().find_map(|(at, entry)| {
+            let call = self.calls_by_request_id.get(&entry.request_id)?;
+            self.subjects
+                .named_calls
+                .contains(call)
+                .then_some((call, at))
         });
-        let named = calls
-            .clone()
-            .find(|(number, _)| self.subjects.named_calls.contains(number));
-        let named = named.map(|(number, entry)| (format!("call {number}"), entry));
-        let missing = named.or_else(|| {
-            let (number, entry) =
-                calls.rfind(|(number, _)| self.subjects.access_changes.contains(number))?;
-            Some((self.describe(number), entry))
-        });
-        missing.map_or_else(String::new, |(call, entry)| {
-            let index = entry.index;
-            format!(" while index {committed} is committed, so it lacks {call} (index {index})")
-        })
+        match missing
+            .zip(later.last())
+            .filter(|_| self.subjects.fits(number, index))
+        {
+            Some(((call, at), (committed, _))) => {
+                format!(
+                    " while index {committed} is committed, so it lacks call {call} (index {at})"
+                )
+            }
+            None => String::new(),
+        }
     }
 
     fn entry(&mut self, entry: &'h EntryAppliedEvent) -> Option<RaceStep> {
@@ -323,14 +341,28 @@ impl<'h> CallScan<'_, 'h> {
     /// history lacks the time of that check, so it is not drawn.
     fn mark_early_check(&mut self, number: Option<u64>, entry: &EntryAppliedEvent) {
         let checked = entry.header_auth_revision;
-        let is_early =
-            !entry.user.is_empty() && (1..self.previous(entry).auth_revision).contains(&checked);
+        let is_early = self.was_checked_early(number, entry);
         let is_proposal = |step: &&mut RaceStep| step.call == number && step.kind == "check";
-        if is_early && let Some(step) = self.steps.iter_mut().rfind(is_proposal) {
+        if is_early
+            && let Some(step) = self.steps.iter_mut().rfind(is_proposal)
+            && step.importance != Importance::Decision
+        {
             step.text +=
                 &format!("; it had checked the caller earlier, at auth revision {checked}");
             step.importance = Importance::Decision;
         }
+    }
+
+    /// Whether the member of `entry` has looked up its caller in an older state, which can explain the wrong answer.
+    fn was_checked_early(&self, number: Option<u64>, entry: &EntryAppliedEvent) -> bool {
+        let checked = entry.header_auth_revision;
+        let mut states = self
+            .entries
+            .values()
+            .filter(|it| it.auth_enabled && it.auth_revision == checked);
+        !entry.user.is_empty()
+            && (1..self.previous(entry).auth_revision).contains(&checked)
+            && number.is_some_and(|number| states.any(|it| self.subjects.fits(number, it.index)))
     }
 
     fn previous<'e>(&'e self, entry: &'e EntryAppliedEvent) -> &'e EntryAppliedEvent {
@@ -369,7 +401,7 @@ impl<'h> CallScan<'_, 'h> {
                 .to_owned()
         } else if !entry.user.is_empty() && self.subjects.has_user_of_earlier_call {
             format!("; the entry names the user {}", entry.user)
-        } else if !entry.user.is_empty() && (1..before).contains(&looked_up) {
+        } else if self.was_checked_early(number, entry) {
             format!(
                 "; its user was looked up at auth revision {looked_up}, which has since risen to {before}"
             )

@@ -4,6 +4,7 @@
 
 mod calls;
 mod disturbances;
+mod roles;
 mod step;
 mod subjects;
 
@@ -26,7 +27,7 @@ const CLOCK_DEPENDENT: [Property; 6] = [
     Property::P29,
 ];
 
-/// Returns at most `count` steps of the race behind `finding`, in time order. The result is empty if the run did not
+/// Returns at most `count` steps of the race behind `finding`, and the [roles] of the members, in time order. The result is empty if the run did not
 /// fail, or if nothing in the history is related to the verdict.
 pub(super) fn steps(history: &History, finding: &Verdict, count: usize) -> Vec<RaceStep> {
     if !finding.is_failure() {
@@ -82,9 +83,18 @@ pub(super) fn steps(history: &History, finding: &Verdict, count: usize) -> Vec<R
     }
     steps.sort_by_key(|step| (step.importance, Reverse((step.at_us, step.event))));
     steps.truncate(count);
-    for step in steps.iter_mut().filter(|_| found.cause.is_some()) {
-        step.is_blamed = step.call == found.cause;
+    let is_stream = subjects
+        .blamed
+        .is_some_and(|it| subjects.calls[&it].has_opened_stream());
+    // The opening of a stream is not to blame for what the stream does later.
+    let wrong_kind = found.delivery.as_ref().map_or("response", |_| "event");
+    for step in &mut steps {
+        match found.cause {
+            Some(_) => step.is_blamed = step.call == found.cause,
+            None => step.is_blamed &= !is_stream || step.kind == wrong_kind,
+        }
     }
+    steps.extend(roles::steps(history, &steps));
     steps.sort_by_key(|step| (step.at_us, step.event));
     steps
 }

@@ -24,7 +24,7 @@ pub(super) enum Importance {
 #[derive(Clone, Debug, Serialize)]
 pub(in crate::report) struct RaceStep {
     pub(in crate::report) at_us: u64,
-    /// `request`, `response`, `check`, `entry`, `delay` or `fault`.
+    /// `request`, `response`, `event`, `check`, `entry`, `delay`, `fault` or `roles`.
     pub(super) kind: &'static str,
     /// The participant that acts. `None` for a fault that concerns the whole cluster.
     pub(super) from: Option<Participant>,

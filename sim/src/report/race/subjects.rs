@@ -1,6 +1,5 @@
 //! Looks up the subjects of a finding in the history, and adds the earlier calls that may explain it.
 
-use gatehouse_judge::access_changes;
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::operations::leaf_ops;
 use gatehouse_judge::subjects::Subjects;
@@ -15,8 +14,8 @@ const CALLS_MAX: usize = 6;
 /// Number of earlier calls that are shown for a response with wrong keys, or for a verdict about one call.
 const EARLIER_CALLS_MAX: usize = 3;
 
-#[derive(Default)]
 pub(super) struct RaceSubjects<'h> {
+    pub(super) found: &'h Subjects,
     /// All calls of the history.
     pub(super) calls: BTreeMap<u64, Call<'h>>,
     /// The user in each client's certificate.
@@ -27,8 +26,6 @@ pub(super) struct RaceSubjects<'h> {
     /// The call that reveals the failure.
     pub(super) blamed: Option<u64>,
     pub(super) named_calls: BTreeSet<u64>,
-    /// The calls that change the access of the blamed call's user.
-    pub(super) access_changes: BTreeSet<u64>,
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
     pub(super) members: Vec<u64>,
     pub(super) indexes: BTreeSet<u64>,
@@ -40,13 +37,20 @@ pub(super) struct RaceSubjects<'h> {
 }
 
 impl<'h> RaceSubjects<'h> {
-    pub(super) fn new(history: &'h History, found: &Subjects) -> RaceSubjects<'h> {
+    pub(super) fn new(history: &'h History, found: &'h Subjects) -> RaceSubjects<'h> {
         let is_member = |number: &u64| (1..=history.header.members).contains(number);
         let mut subjects = RaceSubjects {
             calls: calls::read(history),
             members: found.members.iter().copied().filter(is_member).collect(),
             indexes: found.indexes.iter().copied().collect(),
-            ..RaceSubjects::default()
+            found,
+            certificates: BTreeMap::new(),
+            has_jwts: false,
+            own_jwts: BTreeMap::new(),
+            blamed: None,
+            named_calls: BTreeSet::new(),
+            inconsistency: None,
+            has_user_of_earlier_call: false,
         };
         for event in &history.events {
             if let HistoryEventKind::Certified { client, user } = &event.what {
@@ -82,11 +86,8 @@ impl<'h> RaceSubjects<'h> {
             subjects.has_user_of_earlier_call = true;
             subjects.name(number);
         }
-        if let Some(blamed) = subjects.blamed.map(|number| subjects.calls[&number]) {
-            subjects.access_changes = access_changes(history, &subjects.calls, &blamed);
-        }
-        // Otherwise the verdict is about what became of the call later, or has found that its member lagged.
-        if found.indexes.is_empty() {
+        // Otherwise the verdict is about what became of the call later, or has its reason.
+        if found.indexes.is_empty() && found.reason.is_none() {
             for number in subjects.earlier_calls_on_same_object() {
                 subjects.name(number);
             }
@@ -108,6 +109,18 @@ impl<'h> RaceSubjects<'h> {
             self.named_calls.insert(number);
             self.members.push(call.member);
         }
+    }
+
+    /// Whether call `number` has the wrong answer, and the state at `index` would have given it. For a login whose token
+    /// should not exist, that is any state before the change.
+    pub(super) fn fits(&self, number: u64, index: u64) -> bool {
+        let fits = self
+            .found
+            .fitting_states
+            .iter()
+            .any(|it| it.contains(&index));
+        Some(number) == self.blamed && fits
+            || Some(number) == self.found.cause && self.is_login(number)
     }
 
     pub(super) fn is_login(&self, number: u64) -> bool {

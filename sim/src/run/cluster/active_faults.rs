@@ -5,7 +5,7 @@ use super::SimulatedCluster;
 use super::disk_effect::{self, DiskEffect};
 use super::effect::{ActiveEffect, Effect, EffectId, Effects};
 use super::message_faults;
-use super::network::NetworkEffect;
+use super::network::{LinkEnd, NetworkEffect};
 use gatehouse::message_hooks::MessageDeliveryDecision;
 use gatehouse::platform::DiskActivity;
 use gatehouse::platform::links;
@@ -44,7 +44,10 @@ impl SimulatedCluster {
                 for outage in network.outages() {
                     self.recorder.start_outage(outage);
                 }
-                let node = |member| self.machine(member).node();
+                let node = |machine: &LinkEnd| match machine {
+                    LinkEnd::Member(member) => self.machine(*member).node(),
+                    LinkEnd::Client(name) => self.machine_of_client(name).id(),
+                };
                 link_fault = Some(links::begin(network.link_fault(node)));
             }
             Effect::Messages(ref messages) => self.record(messages.start_event()),

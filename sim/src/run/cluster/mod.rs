@@ -22,7 +22,7 @@ pub(crate) use etcd::{EtcdMembers, MemberFailure};
 pub(crate) use etcd_stalls::StallInjector;
 pub(crate) use member::{MemberKind, latency_range};
 pub(crate) use message_faults::MessageFaults;
-pub(crate) use network::{MemberLinks, NetworkEffect};
+pub(crate) use network::{LinkEnd, MemberLinks, NetworkEffect};
 
 use crate::run::credentials::key_files::SimulatedJwtKeys;
 
@@ -35,6 +35,7 @@ use gatehouse_plans::plan::Plan;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use member::{SimulatedMember, boot_member};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
@@ -49,6 +50,8 @@ pub(crate) struct SimulatedCluster {
     servers: Vec<SimulatedMember>,
     /// Created on first use, because the two clusters of a mirror share their clients.
     clients: OnceLock<NodeHandle>,
+    /// The machines of the clients that a fault names.
+    own_machines: BTreeMap<String, NodeHandle>,
     keepalive: Duration,
     recorder: HistoryRecorder,
     effects: Mutex<effect::Effects>,
@@ -90,7 +93,12 @@ impl SimulatedCluster {
             spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
+        let own_machines = (2..).zip(plan.clients_in_faults()).map(|(host, name)| {
+            let machine = handle.create_node().name(name).ip([10, 0, 1, host].into());
+            (name.to_owned(), machine.build())
+        });
         let cluster = SimulatedCluster {
+            own_machines: own_machines.collect(),
             handle,
             servers,
             clients: OnceLock::new(),
@@ -141,12 +149,19 @@ impl SimulatedCluster {
         (!self.is_out_of_service(member)).then(|| self.machine(member).condition())
     }
 
-    /// Returns the machine on which all clients run.
+    /// Returns the machine on which the clients run, except those that a fault names.
     pub(crate) fn clients(&self) -> &NodeHandle {
         self.clients.get_or_init(|| {
             let machine = self.handle.create_node().name("clients");
             machine.ip([10, 0, 1, 1].into()).build()
         })
+    }
+
+    /// Returns the machine of the plan's client `name`.
+    pub(crate) fn machine_of_client(&self, name: &str) -> &NodeHandle {
+        self.own_machines
+            .get(name)
+            .unwrap_or_else(|| self.clients())
     }
 
     /// Returns the host and port on which `member` serves clients.
@@ -255,7 +270,7 @@ impl SimulatedCluster {
         for server in &self.servers {
             server.machine.cut_power();
         }
-        if let Some(clients) = self.clients.get() {
+        for clients in self.own_machines.values().chain(self.clients.get()) {
             self.handle.kill(clients.id());
         }
         // The executor drops killed tasks only when it next runs.

@@ -1,4 +1,4 @@
-//! The effects of faults on the links between members.
+//! The effects of faults on the links between members, and to the clients that a fault names.
 
 use super::member::latency_range;
 use crate::run::recorder::LinkOrMemberOutage;
@@ -17,13 +17,13 @@ pub(crate) enum NetworkEffect {
 }
 
 impl NetworkEffect {
-    pub(super) fn link_fault(&self, node: impl Fn(u64) -> NodeId) -> LinkFault {
+    pub(super) fn link_fault(&self, node: impl Fn(&LinkEnd) -> NodeId) -> LinkFault {
         let nodes = |links: &MemberLinks| {
-            Vec::from_iter(links.pairs.iter().map(|&(from, to)| (node(from), node(to))))
+            Vec::from_iter(links.pairs.iter().map(|(from, to)| (node(from), node(to))))
         };
         match self {
             NetworkEffect::Cut(links) => LinkFault::Cut(nodes(links)),
-            NetworkEffect::Isolated(member) => LinkFault::Isolate(node(*member)),
+            NetworkEffect::Isolated(member) => LinkFault::Isolate(node(&LinkEnd::Member(*member))),
             NetworkEffect::Slow(links, ms) => LinkFault::Slow(nodes(links), latency_range(*ms)),
             NetworkEffect::Latency(ms) => LinkFault::Latency(latency_range(*ms)),
             NetworkEffect::Loss(rate) => LinkFault::Loss(*rate),
@@ -62,9 +62,14 @@ impl NetworkEffect {
     }
 
     pub(super) fn outages(&self) -> Vec<LinkOrMemberOutage> {
-        let cut = |&(from, to)| LinkOrMemberOutage::LinkCut(from, to);
+        let cut = |pair: &_| match *pair {
+            (LinkEnd::Member(from), LinkEnd::Member(to)) => {
+                Some(LinkOrMemberOutage::LinkCut(from, to))
+            }
+            _ => None,
+        };
         match self {
-            NetworkEffect::Cut(links) => links.pairs.iter().map(cut).collect(),
+            NetworkEffect::Cut(links) => links.pairs.iter().filter_map(cut).collect(),
             NetworkEffect::Isolated(member) => vec![LinkOrMemberOutage::Isolated(*member)],
             NetworkEffect::Slow(..) | NetworkEffect::Latency(_) | NetworkEffect::Loss(_) => {
                 Vec::new()
@@ -73,22 +78,37 @@ impl NetworkEffect {
     }
 }
 
-/// The links from one group of members to another, and optionally back.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum LinkEnd {
+    Member(u64),
+    Client(String),
+}
+
+/// The links from one group of machines to another, and optionally back.
 #[derive(Clone)]
 pub(crate) struct MemberLinks {
-    pairs: Vec<(u64, u64)>,
+    pairs: Vec<(LinkEnd, LinkEnd)>,
     description: String,
 }
 
 impl MemberLinks {
     pub(crate) fn new(a: &[u64], b: &[u64], direction: LinkDirection) -> MemberLinks {
+        let [a, b] = [a, b].map(|side| Vec::from_iter(side.iter().copied().map(LinkEnd::Member)));
+        MemberLinks::between(&a, &b, direction)
+    }
+
+    pub(crate) fn between(a: &[LinkEnd], b: &[LinkEnd], direction: LinkDirection) -> MemberLinks {
         let both = direction == LinkDirection::Both;
-        let pairs = a.iter().flat_map(|a| b.iter().map(|b| (*a, *b)));
+        let pairs = a.iter().flat_map(|a| b.iter().map(move |b| (a, b)));
         let pairs = pairs.flat_map(|(a, b)| [(a, b)].into_iter().chain(both.then_some((b, a))));
-        let names = |side: &[u64]| Vec::from_iter(side.iter().map(|it| format!("n{it}"))).join("+");
+        let name = |machine: &LinkEnd| match machine {
+            LinkEnd::Member(member) => format!("n{member}"),
+            LinkEnd::Client(name) => format!("\"{}\"", name.replace('"', "'")),
+        };
+        let names = |side: &[LinkEnd]| Vec::from_iter(side.iter().map(name)).join("+");
         let arrow = if both { "<->" } else { "->" };
         MemberLinks {
-            pairs: pairs.collect(),
+            pairs: pairs.map(|(from, to)| (from.clone(), to.clone())).collect(),
             description: format!("{} {arrow} {}", names(a), names(b)),
         }
     }
@@ -100,10 +120,11 @@ mod tests {
 
     #[test]
     fn partition_blocks_network_links_only_in_the_given_direction() {
+        let pair = |(from, to)| (LinkEnd::Member(from), LinkEnd::Member(to));
         let both = MemberLinks::new(&[1], &[2, 3], LinkDirection::Both);
-        assert_eq!(both.pairs, [(1, 2), (2, 1), (1, 3), (3, 1)]);
+        assert_eq!(both.pairs, [(1, 2), (2, 1), (1, 3), (3, 1)].map(pair));
         let one_way = MemberLinks::new(&[1, 2], &[3], LinkDirection::OneWay);
-        assert_eq!(one_way.pairs, [(1, 3), (2, 3)]);
+        assert_eq!(one_way.pairs, [(1, 3), (2, 3)].map(pair));
         assert_eq!(one_way.description, "n1+n2 -> n3");
     }
 }

@@ -1,7 +1,7 @@
 //! Turns one fault of a plan into effects on the cluster.
 
 use crate::run::cluster::{
-    DiskEffect, Effect, EffectId, MemberLinks, MessageFaults, NetworkEffect,
+    DiskEffect, Effect, EffectId, LinkEnd, MemberLinks, MessageFaults, NetworkEffect,
 };
 use crate::run::context::RunContext;
 use futures_util::future::join_all;
@@ -111,8 +111,13 @@ impl Injection<'_> {
         direction: LinkDirection,
     ) -> Option<MemberLinks> {
         let choose = |it: &MemberSelector| self.context.choose_once(it, &mut self.rng);
-        let [a, b] = MemberSelector::choose_groups(groups, choose)?;
-        Some(MemberLinks::new(&a, &b, direction))
+        let members = MemberSelector::choose_groups(groups, choose)?;
+        let [a, b] = [0, 1].map(|side| {
+            let clients = groups[side].iter().filter_map(MemberSelector::client);
+            let clients = clients.map(|name| LinkEnd::Client(name.to_owned()));
+            Vec::from_iter(clients.chain(members[side].iter().copied().map(LinkEnd::Member)))
+        });
+        Some(MemberLinks::between(&a, &b, direction))
     }
 
     fn peers(&self, member: u64) -> Vec<u64> {

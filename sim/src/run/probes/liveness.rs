@@ -9,7 +9,7 @@
 //! member stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
 //! data directory cannot start again under its old identity".
 
-use super::{auth_difference, no_progress, plan_mistakes};
+use super::{no_progress, plan_mistakes, state_difference};
 use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
@@ -415,9 +415,9 @@ async fn record_hashes(
             for (member, hashes) in probes {
                 context.recorder.event(probe_event(*member, hashes));
                 if let Some((first, expected)) = probes.first_key_value()
-                    && expected.auth_hash != hashes.auth_hash
+                    && (expected.auth_hash, expected.hash) != (hashes.auth_hash, hashes.hash)
                 {
-                    auth_difference::annotate(&context.recorder, [*first, *member]);
+                    state_difference::annotate(&context.recorder, [*first, *member]);
                 }
             }
             return await_learners(context, *index, limits.service)

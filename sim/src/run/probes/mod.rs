@@ -2,7 +2,6 @@
 //!
 //! [`run`] makes the optional ones, which a plan lists in `checks`. Their requests change nothing, and are not recorded.
 
-mod auth_difference;
 mod backups;
 pub(super) mod calm_period;
 mod invalid_requests;
@@ -13,6 +12,7 @@ mod plan_mistakes;
 pub(super) mod resources;
 pub(super) mod server_log;
 mod session;
+mod state_difference;
 
 use super::context::RunContext;
 use gatehouse_judge::property::Property;

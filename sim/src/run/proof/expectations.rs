@@ -13,7 +13,7 @@ use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::{Refusal, calls, words};
-use gatehouse_plans::plan::{ExpectedOutcome, Plan, PlanStep};
+use gatehouse_plans::plan::{DEFAULT_SESSION, ExpectedOutcome, Plan, PlanStep};
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
@@ -121,7 +121,7 @@ fn meets(answer: &Result<(), Refusal>, expected: ExpectedOutcome) -> bool {
         ExpectedOutcome::Refused | ExpectedOutcome::Cancelled => answer.is_err(),
         ExpectedOutcome::Denied => *answer == Err(Refusal::PermissionDenied),
         ExpectedOutcome::InvalidToken => *answer == Err(Refusal::InvalidToken),
-        ExpectedOutcome::Unavailable => false,
+        ExpectedOutcome::Unavailable | ExpectedOutcome::Timeout => false,
     }
 }
 
@@ -190,7 +190,8 @@ fn stored_sessions(plan: &Plan) -> Vec<BTreeSet<&str>> {
         let steps = client.steps.iter();
         let storing =
             steps.filter(|it| matches!(it.op, Op::Login { .. }) || it.when.issue.is_some());
-        storing.map(PlanStep::session).collect()
+        let of_user = client.user.as_ref().map(|_| DEFAULT_SESSION);
+        storing.map(PlanStep::session).chain(of_user).collect()
     }))
 }
 

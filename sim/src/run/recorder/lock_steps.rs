@@ -4,8 +4,8 @@
 
 use super::RecordedRun;
 use gatehouse::state;
+use gatehouse_judge::record::key_bytes::text_of as text;
 use gatehouse_judge::record::{Compare, CompareTargetValue, HistoryEventKind, Op, Outcome};
-use gatehouse_judge::text::Text;
 
 impl RecordedRun {
     /// Records one of the raft proposals with which `member` executes a client's call to the Lock or Election service.
@@ -56,10 +56,6 @@ fn to_history_op(op: &state::Op) -> Option<Op> {
         state::Op::DeleteRange(delete) => Some(deletion(delete)),
         _ => None,
     }
-}
-
-fn text(bytes: &[u8]) -> Text {
-    String::from_utf8_lossy(bytes).as_ref().into()
 }
 
 fn transaction(txn: &state::Txn) -> Option<Op> {

@@ -10,7 +10,7 @@ use crate::support::captured_log::CapturedLog;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::Verdict;
-use gatehouse_plans::client::{self, SetupFailure};
+use gatehouse_plans::client::{self, Logins, SetupFailure};
 use gatehouse_plans::labels::PlanStepProgressByLabel;
 use gatehouse_plans::plan::ExtraCheck;
 use std::sync::{Arc, OnceLock};
@@ -21,6 +21,7 @@ pub(in crate::run) struct ClientWorkload {
     context: Arc<RunContext>,
     delays: InjectedDelayTracker,
     log: CapturedLog,
+    logins: Logins,
     /// Whether the cluster has served the set-up and, once that has run, the liveness check.
     is_serving: bool,
 }
@@ -37,13 +38,14 @@ impl Workload for ClientWorkload {
             seed: run.seed,
             recorder: run.recorder,
         });
-        let failure = set_up(&context).await.err();
-        let is_serving = failure.is_none();
-        context.recorder.report(failure);
+        let logins = set_up(&context).await;
+        let is_serving = logins.is_ok();
+        context.recorder.report(logins.as_ref().err().cloned());
         ClientWorkload {
             context,
             delays: run.delays,
             log: run.log,
+            logins: logins.unwrap_or_default(),
             is_serving,
         }
     }
@@ -55,7 +57,7 @@ impl Workload for ClientWorkload {
             if !context.plan.clients.is_empty() && !context.plan.expect.failing_steps {
                 context.recorder.forget_reached_windows();
             }
-            run_clients_and_faults(context).await;
+            run_clients_and_faults(context, &self.logins).await;
             context
                 .recorder
                 .report(resources::check_budget(context).err());
@@ -107,11 +109,11 @@ impl Workload for ClientWorkload {
     }
 }
 
-async fn set_up(context: &Arc<RunContext>) -> Result<(), Verdict> {
+async fn set_up(context: &Arc<RunContext>) -> Result<Logins, Verdict> {
     let calls = client::set_up(context.client_environment());
     let ended = context.cluster.clients().spawn(calls).await;
     match ended.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string()))) {
-        Ok(()) => Ok(()),
+        Ok(logins) => Ok(logins),
         Err(SetupFailure::Refused(sentence)) => Err(Verdict::undecided(Property::Setup, sentence)),
         Err(SetupFailure::Stuck(sentence)) if context.recorder.has_reached_window() => {
             let advice = "windows also delay the set-up, so lower their `ms` or `chance`";
@@ -123,7 +125,7 @@ async fn set_up(context: &Arc<RunContext>) -> Result<(), Verdict> {
 }
 
 /// Returns when every client has finished, and on etcd when the faults are over too.
-async fn run_clients_and_faults(context: &Arc<RunContext>) {
+async fn run_clients_and_faults(context: &Arc<RunContext>, logins: &Logins) {
     delay_points::start(delay_points::DelayInjectionContext {
         plan: Arc::clone(&context.plan),
         labels: context.labels.clone(),
@@ -141,7 +143,6 @@ async fn run_clients_and_faults(context: &Arc<RunContext>) {
     drop(pending);
     faults::stalls::start(context);
     faults.extend(faults::key_rotation::start(context));
-    let machine = context.cluster.clients();
     let planned = context.plan.clients.iter().enumerate();
     let named = planned.flat_map(|(planned, client)| {
         let names = client.names().into_iter();
@@ -151,11 +152,15 @@ async fn run_clients_and_faults(context: &Arc<RunContext>) {
         .map(|(planned, name)| {
             // The removal of another client, as in shrinking, does not change the random choices of this one.
             let number = xxh3_64(name.as_bytes());
+            let machine = context
+                .cluster
+                .machine_of_client(&context.plan.clients[planned].name);
             machine.spawn(client::run(
                 context.client_environment(),
                 planned,
                 name,
                 number,
+                logins.clone(),
             ))
         })
         .collect();

@@ -84,6 +84,23 @@ impl RestartSequence<'_> {
         }
     }
 
+    /// No member then has a peer that knows the deadline, and only their logs have the checkpoint.
+    pub(super) async fn crash_all_after_checkpoint(&mut self, at: usize) -> Checked {
+        self.cluster
+            .step("cut the power of all members after a checkpoint of the lease");
+        self.lease_started = Instant::now();
+        self.log_in(at).await?.renew(LEASE).await?;
+        sleep(CHECKPOINT_INTERVAL + 2 * self.election).await;
+        (0..3).for_each(|at| self.member(at).crash());
+        self.start(0..3).await?;
+        match Self::lease_age(&self.log_in(at).await?).await? {
+            age if age + self.election < CHECKPOINT_INTERVAL => {
+                Err(format!("the lease is only {} s old", age.as_secs()))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Renews the lease, and does so again over a slow network when its checkpoint is about to be written.
     pub(super) async fn renew_near_checkpoint(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster

@@ -398,7 +398,8 @@ impl RestartSequence<'_> {
         self.miss_renewal(at, false).await?;
         self.stop_all(at, rng).await?;
         self.renew_near_checkpoint(at, rng).await?;
-        self.stop_all(at, rng).await
+        self.stop_all(at, rng).await?;
+        self.crash_all_after_checkpoint(at).await
     }
 
     async fn reset_password(&mut self, at: usize, rng: &mut Rng) -> Checked {

@@ -13,6 +13,8 @@ enum ActiveFault<'h> {
     Member(u64, MemberFault),
     Cut(&'h str),
     Slow(&'h str),
+    /// A `Cut` or a `Slow` names this client.
+    Client(&'h str),
     Latency,
     Loss,
     Garble,
@@ -22,6 +24,30 @@ enum ActiveFault<'h> {
     Absent(u64),
     /// The member has not started yet, or a call may have removed it.
     Outside(u64),
+}
+
+impl ActiveFault<'_> {
+    /// Separates the links of each client from those between members.
+    fn parts(self) -> Vec<Self> {
+        let (ActiveFault::Cut(links) | ActiveFault::Slow(links)) = self else {
+            return vec![self];
+        };
+        let clients = FaultEvent::clients(links).map(ActiveFault::Client);
+        clients
+            .chain(FaultEvent::joins_members(links).then_some(self))
+            .collect()
+    }
+
+    fn add_to(self, found: &mut Disturbances, disturbance: Disturbance) {
+        match self {
+            ActiveFault::Client(name) => found
+                .by_client
+                .entry(name.to_owned())
+                .or_default()
+                .push(disturbance),
+            _ => found.all.push(disturbance),
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,7 +115,9 @@ impl<'h> ClusterStabilityTracker<'h> {
     }
 
     pub(super) fn finish(mut self) -> Disturbances {
-        self.found.all.extend(self.open.into_values());
+        for (fault, disturbance) in self.open {
+            fault.add_to(&mut self.found, disturbance);
+        }
         self.found
     }
 
@@ -203,7 +231,13 @@ impl<'h> ClusterStabilityTracker<'h> {
     fn update(&mut self) {
         let is_harmful =
             |it: &_| !matches!(it, ActiveFault::Member(member, _) if self.absent.contains(member));
-        let mut active = BTreeSet::from_iter(self.faults.keys().copied().filter(is_harmful));
+        let mut active = BTreeSet::from_iter(
+            self.faults
+                .keys()
+                .copied()
+                .filter(is_harmful)
+                .flat_map(ActiveFault::parts),
+        );
         active.extend(self.absent.iter().copied().map(ActiveFault::Absent));
         active.extend(self.outside.iter().copied().map(ActiveFault::Outside));
         active.extend(
@@ -212,9 +246,9 @@ impl<'h> ClusterStabilityTracker<'h> {
                 .is_empty()
                 .then_some(ActiveFault::NoLeader),
         );
-        for (_, mut ended) in self.open.extract_if(.., |it, _| !active.contains(it)) {
+        for (fault, mut ended) in self.open.extract_if(.., |it, _| !active.contains(it)) {
             ended.period.1 = self.now_us;
-            self.found.all.push(ended);
+            fault.add_to(&mut self.found, ended);
         }
         for fault in active {
             let disturbance = self.disturbance_of(fault);
@@ -240,7 +274,9 @@ impl<'h> ClusterStabilityTracker<'h> {
                 Reach::Replication,
             ),
             F::Garble | F::NoLeader => (None, Reach::Replication),
-            F::Latency | F::Loss | F::Mirror(_) | F::Unknown => (None, Reach::Everything),
+            F::Client(_) | F::Latency | F::Loss | F::Mirror(_) | F::Unknown => {
+                (None, Reach::Everything)
+            }
         };
         Disturbance {
             period: (self.now_us, u64::MAX),

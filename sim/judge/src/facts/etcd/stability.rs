@@ -110,7 +110,11 @@ impl Stability {
         );
         others.extend(scheduled_delays(timeline));
         let first_fault_us = first_fault_us(timeline);
-        let all = Disturbances::of(timeline).all.into_iter();
+        let found = Disturbances::of(timeline);
+        let all = found
+            .all
+            .into_iter()
+            .chain(found.by_client.into_values().flatten());
         let (absences, all): (Vec<_>, Vec<_>) = all.partition(|it| it.reach == Reach::Absence);
         let periods = Periods::from_iter(all.iter().map(|it| it.period).chain(others));
         let prolonged = |extra_us: &dyn Fn(u64) -> u64| ClusterInstabilityPeriods {

@@ -6,6 +6,7 @@
 use crate::facts::clocks::drift_bounds;
 use crate::facts::disturbances::{Disturbance, Disturbances, Periods, Reach};
 use crate::facts::timeline::Timeline;
+use crate::record::calls::{Call, planned_name};
 use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,6 +65,8 @@ pub(crate) struct Deadlines {
     pub(crate) commit: Deadline,
     /// The deadlines for responses and for deliveries, by member.
     members: BTreeMap<u64, [Deadline; 2]>,
+    /// The deadlines for the calls of each client whose own links had a fault.
+    by_client: BTreeMap<String, Deadlines>,
     /// The delays that can hold up a renewal, by member.
     renewal_delays: BTreeMap<u64, Periods>,
     renewal_us: u64,
@@ -82,10 +85,22 @@ pub(crate) struct Deadlines {
 
 impl Deadlines {
     pub(crate) fn of(timeline: &Timeline<'_>) -> Deadlines {
-        let history = timeline.history;
         let (found, progress) = (Disturbances::of(timeline), Progress::of(timeline));
+        let by_client = found.by_client.iter().map(|(name, own)| {
+            let mut found = found.clone();
+            found.all.extend(own);
+            (name.clone(), Deadlines::with(timeline, &found, &progress))
+        });
+        Deadlines {
+            by_client: by_client.collect(),
+            ..Deadlines::with(timeline, &found, &progress)
+        }
+    }
+
+    fn with(timeline: &Timeline<'_>, found: &Disturbances, progress: &Progress) -> Deadlines {
+        let history = timeline.history;
         let Some(limits) = history.header.limits else {
-            return Deadlines::without_limits(timeline, &found, &progress);
+            return Deadlines::without_limits(timeline, found, progress);
         };
         let micros = |ms: u64| drift_bounds(u128::from(ms) * 1_000, history.header.tokens).1;
         let recovered = |member: Option<u64>, (from_us, to_us): (u64, u64), is_injected: bool| {
@@ -119,7 +134,7 @@ impl Deadlines {
         };
         let deadline = |unstable, action, margin_ms| Deadline {
             unstable,
-            delays: delays(history, &found, limits, action),
+            delays: delays(history, found, limits, action),
             margin_us: micros(margin_ms),
         };
         let members = progress.by_member.keys().map(|&member| {
@@ -152,7 +167,8 @@ impl Deadlines {
         Deadlines {
             commit: deadline(shared(None).collect(), Action::Commit, limits.commit_ms),
             members: members.collect(),
-            renewal_delays: renewal_delays(history, &found, &progress),
+            renewal_delays: renewal_delays(history, found, progress),
+            by_client: BTreeMap::new(),
             renewal_us: limits.renewal_ms.saturating_mul(1_000),
             never: Deadline::never(),
             absences: absences.copied().collect(),
@@ -197,6 +213,7 @@ impl Deadlines {
                 .collect(),
             never: Deadline::never(),
             renewal_delays: BTreeMap::new(),
+            by_client: BTreeMap::new(),
             renewal_us: TimeLimits::default().renewal_ms * 1_000,
             faults: Periods::default(),
             absences: Vec::new(),
@@ -206,19 +223,41 @@ impl Deadlines {
         }
     }
 
-    /// Returns the deadline of a call whose token may be overdue. `docs/design.md`: it "waits for the token's expiry or
-    /// for a report".
-    pub(crate) fn idle_token_due(&self, member: u64, sent_us: u64) -> u64 {
-        let response = self.response(member);
-        response.due_after(response.unstable.last_until(sent_us), self.token_grace_us)
+    fn of_client(&self, call: &Call<'_>) -> &Deadlines {
+        self.by_client
+            .get(planned_name(call.client))
+            .unwrap_or(self)
     }
 
-    /// Whether any fault was active from `from_us` to `to_us`, or `member` was not part of the running cluster.
-    pub(crate) fn has_fault(&self, member: u64, from_us: u64, to_us: u64) -> bool {
-        let mut absences = self.absences.iter().filter(|it| it.member == Some(member));
-        self.faults.overlaps(from_us, to_us)
-            || !self.members.contains_key(&member)
-            || absences.any(|it| it.period.0 <= to_us && from_us <= it.period.1)
+    /// Returns the deadline of a call whose token may be overdue. `docs/design.md`: it "waits for the token's expiry or
+    /// for a report".
+    pub(crate) fn idle_token_due(&self, call: &Call<'_>) -> u64 {
+        let response = self.response_to(call);
+        response.due_after(
+            response.unstable.last_until(call.sent_us),
+            self.token_grace_us,
+        )
+    }
+
+    /// Whether any fault was active from the start of `call` to `to_us`, or its member was not part of the running cluster.
+    pub(crate) fn has_fault(&self, call: &Call<'_>, to_us: u64) -> bool {
+        let mut absences = self
+            .absences
+            .iter()
+            .filter(|it| it.member == Some(call.member));
+        self.of_client(call).faults.overlaps(call.sent_us, to_us)
+            || !self.members.contains_key(&call.member)
+            || absences.any(|it| it.period.0 <= to_us && call.sent_us <= it.period.1)
+    }
+
+    /// Like [`Deadlines::response`], for the member of `call` and its link to the client.
+    pub(crate) fn response_to(&self, call: &Call<'_>) -> &Deadline {
+        self.of_client(call).response(call.member)
+    }
+
+    /// Like [`Deadlines::delivery`], for the member of `call` and its link to the client.
+    pub(crate) fn delivery_to(&self, call: &Call<'_>) -> &Deadline {
+        self.of_client(call).delivery(call.member)
     }
 
     /// Returns the deadline for an action of `member` that needs a quorum.
@@ -234,7 +273,7 @@ impl Deadlines {
         }
     }
 
-    /// Returns the deadline for an action that needs only `member` and its link to the client.
+    /// Returns the deadline for an action that needs only `member`.
     pub(crate) fn delivery(&self, member: u64) -> &Deadline {
         self.members.get(&member).map_or(&self.never, |it| &it[1])
     }
@@ -388,6 +427,8 @@ mod tests {
             ("kill n3", [false, false, false]),
             ("cut n1 -> n3", [false, false, false]),
             ("cut n2 <-> n1+n3", [false, true, false]),
+            ("cut \"n 1\" <-> n1+n2+n3", [false, false, false]),
+            ("cut \"app\"+n1 -> n2+n3", [true, true, false]),
             ("pause n2", [false, true, true]),
             ("pause n1", [true, true, false]),
             ("cut n1 <-> n2+n3", [true, true, false]),

@@ -13,6 +13,11 @@ pub(crate) enum ViolationKind {
     RejectedToken,
     OutdatedState,
     WrongResponse,
+    LeakedEvent,
+    WrongEvent,
+    MissedEvent,
+    StayedOpen,
+    Cancelled,
 }
 
 /// Formats the headline of a violation, such as `n3 rejected alice's valid token`. It contains no
@@ -42,6 +47,19 @@ pub(crate) fn headline(
         ViolationKind::WrongResponse => {
             format!("n{member} gave a wrong answer to {possessive} {kind}")
         }
+        ViolationKind::LeakedEvent => format!(
+            "n{member} delivered an event to {possessive} {kind} after its access had ended"
+        ),
+        ViolationKind::WrongEvent => {
+            format!("n{member} delivered a wrong event to {possessive} {kind}")
+        }
+        ViolationKind::MissedEvent => {
+            format!("n{member} did not deliver an event to {possessive} {kind}")
+        }
+        ViolationKind::StayedOpen => {
+            format!("n{member} kept {possessive} {kind} open after its access had ended")
+        }
+        ViolationKind::Cancelled => format!("n{member} wrongly cancelled {possessive} {kind}"),
     }
 }
 
@@ -57,6 +75,15 @@ pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
         ended.number,
         ended.request(),
         ended.ending()
+    )
+}
+
+/// Formats a change that took effect at a log index: `the revoke-role in call 33 (…) at index 12`.
+pub(crate) fn change(change: &ClientCall<'_>, index: u64) -> String {
+    format!(
+        "the {} in {} at index {index}",
+        words::op_name(change.op),
+        call_with_outcome(change)
     )
 }
 

@@ -6,6 +6,7 @@
 
 mod applied_indices;
 mod bounds;
+mod credential_end;
 pub(crate) mod deadlines;
 pub(crate) mod describe;
 mod jwt_keys;
@@ -13,6 +14,7 @@ pub(crate) mod leases;
 mod lock_steps;
 mod log;
 pub(crate) mod pass;
+pub(crate) mod reason;
 mod run;
 
 use crate::record::operations::is_read;
@@ -27,6 +29,7 @@ pub(crate) use crate::facts::timeline::HistoryEventNumberAndTime;
 use crate::facts::timeline::Timeline;
 use crate::record::{History, Op, SimpleTokenSettings};
 use crate::report::findings::CheckFindings;
+use crate::subjects::Delivery;
 use std::collections::BTreeMap;
 
 /// The lookup structures that all rules for Gatehouse's log share.
@@ -73,7 +76,7 @@ impl<'h> GatehouseFacts<'h> {
     /// Returns the time by which the client of the running `call` must have heard of something that its member knew at
     /// `known_us`. That is `u64::MAX` if a fault may have broken the connection.
     pub(crate) fn delivery_due(&self, call: &ClientCall<'_>, known_us: u64) -> u64 {
-        let delivery = self.deadlines.delivery(call.member);
+        let delivery = self.deadlines.delivery_to(call);
         let due_us = delivery.due(known_us.max(self.quorum_wait_end_us(call)));
         // A stream that its client has left had a connection, unless its member lost power unnoticed.
         let has_survived = || {
@@ -103,10 +106,7 @@ impl<'h> GatehouseFacts<'h> {
         match is_pending
             && limits.is_some_and(|it| it.max_staleness_ms.or(it.key_staleness_ms).is_some())
         {
-            true => self
-                .deadlines
-                .response(call.member)
-                .due(call.last_served_us),
+            true => self.deadlines.response_to(call).due(call.last_served_us),
             false => 0,
         }
     }
@@ -118,6 +118,16 @@ impl<'h> GatehouseFacts<'h> {
             _ if applied.of_member(call.member, call.sent) >= index => call.last_served_us,
             reached => reached.map_or(u64::MAX, |it| it.at_us.max(call.last_served_us)),
         }
+    }
+
+    /// Returns the `event` of `revision` as the stream `call` has delivered it.
+    pub(crate) fn delivery(&self, call: &ClientCall<'_>, revision: i64, event: String) -> Delivery {
+        let mut entries = self.log.entries().map(|entry| entry.applied);
+        let index = entries
+            .find(|it| it.kv_revision >= revision)
+            .map_or(u64::MAX, |it| it.index);
+        let at_us = self.known_us(call, index).min(call.ended_us);
+        Delivery { at_us, event }
     }
 
     /// Returns the token TTL and the limits on the number of tokens.

@@ -1,19 +1,19 @@
 //! Determines which property is violated when the cluster wrongly accepts or rejects a call.
 //!
-//! [`reasons`] describes the change that granted or revoked a permission or token, [`required_access`] detects mistakes
-//! at the boundaries of key ranges (P14), [`name_reuse`] detects mistakes with reused user and role names (P15), and
-//! [`responses`] compares responses.
+//! The [reason](crate::facts::gatehouse::reason) comes from the model. [`required_access`] detects mistakes at the boundaries
+//! of key ranges (P14), [`name_reuse`] detects mistakes with reused user and role names (P15), and [`responses`] compares
+//! responses.
 
 pub(crate) mod disclosure;
 pub(crate) mod name_reuse;
 mod reasons;
-mod required_access;
 pub(crate) mod responses;
 
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::reason::{self, AuthChanges};
 use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, describe};
-use crate::model::Refusal;
+use crate::model::{Refusal, required_access};
 use crate::property::Property;
 use crate::record::operations::touches_keys;
 use crate::record::{Op, Outcome};
@@ -48,32 +48,41 @@ pub(crate) fn wrong_decision(
         expected,
         reported,
     } = decision;
-    let (property, (reason, calls)) = match (reported, expected) {
-        (Err(Refusal::OldRevision), _) => (
-            Property::P18,
-            reasons::revision_not_stale(pass, call, index),
-        ),
-        (Ok(()), Err(Refusal::InvalidToken)) => {
-            (Property::P6, reasons::invalid_token(pass, call, index))
-        }
-        (Ok(()), Err(Refusal::PermissionDenied | Refusal::UserEmpty)) => {
-            wrongly_allowed(pass, call, decision)
-        }
+    let mut subjects = Subjects::from(vec![call.number]);
+    let (property, reason) = match (reported, expected) {
+        (
+            Ok(()),
+            Err(refusal @ (Refusal::InvalidToken | Refusal::PermissionDenied | Refusal::UserEmpty)),
+        ) => wrongly_allowed(pass, call, (decision, refusal), &mut subjects),
         (Err(Refusal::InvalidToken), Ok(())) => {
-            let reason = match call.token {
-                Some(login) => (
-                    format!("the token from login call {login} was valid"),
-                    vec![login],
-                ),
-                None => ("no token was presented".to_owned(), Vec::new()),
-            };
-            (Property::P7, reason)
+            let reason = reason::of_valid_token(pass, call).map(|it| it.add_to(&mut subjects));
+            (
+                Property::P7,
+                reason.unwrap_or("no token was presented".to_owned()),
+            )
         }
         (Err(refusal @ (Refusal::PermissionDenied | Refusal::UserEmpty)), Ok(())) => {
-            wrongly_refused(pass, call, index, refusal)
+            let (property, remark) = classify_denied(pass, call, index, refusal);
+            let reason = AuthChanges::until(pass, index)
+                .why_allowed(call)
+                .add_to(&mut subjects);
+            (property, reason + &remark)
         }
-        _ => other_wrong_decision(pass, call, decision),
+        _ => {
+            let (property, (reason, calls)) = match reported {
+                Err(Refusal::OldRevision) => (
+                    Property::P18,
+                    reasons::revision_not_stale(pass, call, index),
+                ),
+                _ => other_wrong_decision(pass, call, decision),
+            };
+            subjects.calls.extend(calls);
+            (property, reason)
+        }
     };
+    if call.has_opened_stream() {
+        subjects.cause.get_or_insert(call.number);
+    }
     let location = if from_view {
         "from the state at index"
     } else {
@@ -90,25 +99,44 @@ pub(crate) fn wrong_decision(
     };
     let was = describe_decision(reported);
     let sentence = format!("{call} was {was} {location} {index}, but {reason}");
-    let mut subjects = Subjects::from(vec![call.number]);
-    let position = |call| Some(pass.evidence.log.deciding_entry(call)?.applied.index);
-    match (property, &calls[..]) {
-        // A login that took effect after the change should not have issued the token.
-        (Property::P6, &[login, change]) if position(login) > position(change) => {
-            subjects.cause = Some(login)
-        }
-        (_, []) if expected == Err(Refusal::PermissionDenied) => {
-            subjects.related_calls = calls_in_flight(pass, call)
-        }
-        _ => {}
+    PropertyViolation::new(detected_at.event, property, sentence, subjects)
+        .with_headline(describe::headline(pass.evidence.run, call, kind))
+}
+
+/// Returns the property and the reason for a call that should have been rejected with `refusal`, and adds to `subjects`.
+fn wrongly_allowed(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    (decision, refusal): (ExpectedAndActualDecision, Refusal),
+    subjects: &mut Subjects,
+) -> (Property, String) {
+    let explanation = AuthChanges::until(pass, decision.index).why_refused(call, refusal);
+    let (property, (remark, calls)) = match refusal {
+        Refusal::InvalidToken => (Property::P6, ViolationReason::default()),
+        _ => classify_allowed(pass, call, decision),
+    };
+    subjects.related_calls = calls;
+    // A login that took effect after the change should not have issued the token.
+    let issued = call
+        .token
+        .and_then(|login| pass.evidence.log.deciding_entry(login));
+    let ended = explanation
+        .index
+        .filter(|_| refusal == Refusal::InvalidToken);
+    subjects.cause = call.token.filter(|_| {
+        issued
+            .zip(ended)
+            .is_some_and(|(it, end)| it.applied.index > end)
+    });
+    if explanation.index.is_none()
+        && subjects.related_calls.is_empty()
+        && refusal == Refusal::PermissionDenied
+    {
+        subjects.related_calls = calls_in_flight(pass, call);
     }
-    PropertyViolation::new(
-        detected_at.event,
-        property,
-        sentence,
-        subjects.with_calls(calls),
-    )
-    .with_headline(describe::headline(pass.evidence.run, call, kind))
+    let lag = reasons::early_check(pass, call, &explanation).unwrap_or_default();
+    let reason = explanation.with_use_by(pass, call).add_to(subjects);
+    (property, reason + &remark + &lag)
 }
 
 /// Returns the calls whose identity `call` may have borrowed: those of other users who may make it, which were in flight
@@ -143,26 +171,32 @@ pub(crate) fn outdated_read(
     let allowed = matches!(outcome, Outcome::Ok(_));
     let denied = matches!(outcome, Outcome::Refused { message, .. }
         if Refusal::from_message(message) == Some(Refusal::PermissionDenied));
-    let user = pass.evidence.run.user_of(call);
-    let (property, (reason, calls)) = match expected {
-        Some(Err(Refusal::InvalidToken)) if allowed => {
-            (Property::P6, reasons::invalid_token(pass, call, low))
+    let mut subjects = Subjects::from(vec![call.number]);
+    let changes = || AuthChanges::until(pass, low);
+    let (property, reason) = match expected {
+        Some(Err(
+            refusal @ (Refusal::InvalidToken | Refusal::PermissionDenied | Refusal::UserEmpty),
+        )) if allowed => {
+            let explanation = changes().why_refused(call, refusal).with_use_by(pass, call);
+            let property = if refusal == Refusal::InvalidToken {
+                Property::P6
+            } else {
+                Property::P2
+            };
+            (property, explanation.add_to(&mut subjects))
         }
-        Some(Err(Refusal::PermissionDenied | Refusal::UserEmpty)) if allowed => {
-            let revocation = pass.last_permission_change(call, low);
-            (Property::P2, reasons::no_permission(pass, user, revocation))
-        }
-        Some(Ok(())) if denied => {
-            let last_grant = pass.last_permission_change(call, low);
-            (
-                Property::P3,
-                reasons::has_permission(pass, user, last_grant),
-            )
-        }
+        Some(Ok(())) if denied => (
+            Property::P3,
+            changes().why_allowed(call).add_to(&mut subjects),
+        ),
         _ => {
             let unseen = describe::call_with_outcome(pass.evidence.run.call(late.unseen));
-            let reason = format!("{unseen} had already completed at index {low}");
-            (Property::Lin, (reason, vec![late.unseen]))
+            subjects.calls.push(late.unseen);
+            subjects.fitting_states.push(late.index..low);
+            (
+                Property::Lin,
+                format!("{unseen} had already completed at index {low}"),
+            )
         }
     };
     let was = if allowed { "answered" } else { "refused" };
@@ -170,14 +204,13 @@ pub(crate) fn outdated_read(
         "{call} was {was} from the state at index {}, but {reason}",
         late.index
     );
-    let subjects = Subjects::from(vec![call.number]).with_calls(calls);
     let headline = describe::headline(pass.evidence.run, call, ViolationKind::OutdatedState);
     Some(PropertyViolation::new(end.event, property, sentence, subjects).with_headline(headline))
 }
 
-/// Classifies a call that was allowed although the caller lacked permission. Returns the id of the violated property,
-/// such as `P2`, and an explanation.
-fn wrongly_allowed(
+/// Classifies a call that was allowed although the caller lacked permission. Returns the violated property, and a remark
+/// that follows the reason.
+fn classify_allowed(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     decision: ExpectedAndActualDecision,
@@ -190,8 +223,9 @@ fn wrongly_allowed(
     let accounts = pass.model.accounts();
     let op = &*pass.model.keys().with_leased_keys(call.op);
     if let Some(loss) = name_reuse::inherited_role(pass, user, op, index) {
-        let reason = reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated);
-        return (Property::P15, reason);
+        let (text, calls) =
+            reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated);
+        return (Property::P15, (format!("; {text}"), calls));
     }
     let revocation = pass.last_permission_change(call, index);
     // If the change that removed a user's access was AuthEnable, then the user never had a grant for this access.
@@ -202,7 +236,7 @@ fn wrongly_allowed(
     let was_known = revocation.is_none_or(|revocation| had_applied(pass, call, revocation.index));
     if !was_granted && was_known && required_access::is_missing_at_boundary(accounts, user, op) {
         let grants = reasons::describe_grants(pass, user);
-        let text = format!("{user} may only {grants}, which does not cover the range");
+        let text = format!("; {user} may only {grants}");
         return (Property::P14, (text, Vec::new()));
     }
     let is_before = revocation.is_none_or(|revocation| revocation.index <= low);
@@ -216,24 +250,22 @@ fn wrongly_allowed(
         (false, false) if discloses || (from_view && is_admin(call.op)) => Property::P12,
         (false, false) => Property::P1,
     };
-    // Enabling auth is part of a race only if the member may not have known of it.
-    if !was_granted && was_known {
-        let text = reasons::missing_grant(pass, user, op);
-        return (property, (text, Vec::new()));
-    }
-    let (mut text, calls) = reasons::no_permission(pass, user, revocation);
-    text.extend(revocation.and_then(|revocation| reasons::early_check(pass, call, revocation)));
-    (property, (text, calls))
+    // Enabling auth is part of a race if the member may not have known of it.
+    let enabling = revocation.filter(|_| !was_granted && !was_known);
+    (
+        property,
+        (String::new(), Vec::from_iter(enabling.map(|it| it.call))),
+    )
 }
 
-/// Classifies a call that was denied although the caller had permission. Returns the id of the violated property, such
-/// as `P3`, and an explanation.
-fn wrongly_refused(
+/// Classifies a call that was denied although the caller had permission. Returns the violated property, and a remark that
+/// follows the reason.
+fn classify_denied(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
     refusal: Refusal,
-) -> (Property, ViolationReason) {
+) -> (Property, String) {
     let low = pass.evidence.bounds.of_call(call.number).low;
     let user = pass.evidence.run.user_of(call);
     let last_grant = pass.last_permission_change(call, index);
@@ -246,10 +278,9 @@ fn wrongly_refused(
         && required_access::is_covered_at_boundary(pass.model.accounts(), user, call.op)
     {
         let grants = reasons::describe_grants(pass, user);
-        let text = format!("{user} may {grants}, which covers the range");
         return (
             Property::P14,
-            (text, last_grant.map(|g| g.call).into_iter().collect()),
+            format!("; {user} may {grants}, which covers the range"),
         );
     }
     let property = match (call.is_serializable(), visible) {
@@ -258,7 +289,7 @@ fn wrongly_refused(
         (false, false) if is_admin(call.op) && last_grant.is_none() => Property::P16,
         (false, false) => Property::P1,
     };
-    (property, reasons::has_permission(pass, user, last_grant))
+    (property, String::new())
 }
 
 /// Classifies a call that was wrongly accepted or rejected for a reason other than permissions. An example is a call

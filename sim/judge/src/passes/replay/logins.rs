@@ -6,11 +6,13 @@
 use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::reason::AuthChanges;
 use crate::facts::gatehouse::{AgreedLogEntry, CallLogIndexBounds, ClientCall, describe};
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::Outcome;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::subjects::Subjects;
 
 /// A violation that the checker found in a login call. The first value is the id of the violated property, such as
 /// `P5`. The second value describes the violation.
@@ -74,12 +76,20 @@ pub(super) fn apply_login(
             ("ok", _) => ViolationKind::Allowed,
             _ => ViolationKind::Refused,
         };
-        let violation = PropertyViolation::new(
-            entry.first_applied.event,
-            property,
-            format!("{call} {problem}, at index {index}"),
-            vec![call.number],
-        );
+        let mut subjects = Subjects::from(vec![call.number]);
+        let mut sentence = format!("{call} {problem}, at index {index}");
+        if property == Property::P5
+            && enabled
+            && Refusal::from_message(decision) != Some(Refusal::NotEnabled)
+        {
+            let mut explanation = AuthChanges::until(pass, index).of_password(user, password);
+            if entry.is_ok() {
+                explanation = explanation.with_use_by(pass, call);
+            }
+            sentence += &format!(": {}", explanation.add_to(&mut subjects));
+        }
+        let violation =
+            PropertyViolation::new(entry.first_applied.event, property, sentence, subjects);
         findings.record(violation.with_headline(describe::headline(pass.evidence.run, call, kind)));
         return Err(ModelDivergence);
     }

@@ -2,6 +2,7 @@
 //! that it does not repeat the alarm for each write (P33).
 
 use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::reason::remark_on_refusal;
 use crate::facts::gatehouse::{AgreedLogEntry, ClientCall};
 use crate::model::{Refusal, adds_data};
 use crate::property::Property;
@@ -38,24 +39,29 @@ pub(super) fn check(
     };
     let causes = Vec::from_iter(pass.evidence.run.calls.values().filter(may_be_cause));
     // The token of a call in progress may expire.
-    let is_permitted = |call: &&ClientCall<'_>| {
-        let decision = pass.model.decide(call.caller().waiting(), call.op);
-        !matches!(
-            decision,
-            Err(Refusal::UserEmpty | Refusal::InvalidToken | Refusal::PermissionDenied)
-        )
+    let denial = |call: &ClientCall<'_>| {
+        let refusal = pass.model.decide(call.caller().waiting(), call.op).err();
+        refusal.filter(|it| {
+            matches!(
+                it,
+                Refusal::UserEmpty | Refusal::InvalidToken | Refusal::PermissionDenied
+            )
+        })
     };
     findings.coverage.count(Rule::QuotaAlarm, true);
-    if !causes.iter().any(is_permitted) {
-        let reason = match causes.last() {
-            Some(call) => format!("{} was no longer permitted there", ***call),
+    if causes.iter().all(|call| denial(call).is_some()) {
+        let mut subjects =
+            Subjects::at(&[member], Some(index)).with_calls(causes.last().map(|call| call.number));
+        let reason = match causes.last().and_then(|call| Some((*call, denial(call)?))) {
+            Some((call, refusal)) => {
+                let reason = remark_on_refusal(pass, call, (index, refusal), &mut subjects);
+                format!("{call} was no longer permitted there{reason}")
+            }
             None => "it had rejected no write".to_owned(),
         };
         let sentence = format!("n{member} raised the alarm NOSPACE at index {index}, but {reason}");
-        let subjects =
-            Subjects::at(&[member], Some(index)).with_calls(causes.last().map(|call| call.number));
         findings.violation(event, Property::P2, &sentence, subjects);
-    } else if pass.model.has_alarm(member) && is_repeated(pass, entry, member, &causes) {
+    } else if pass.model.has_alarm(member) && is_repeated(pass, entry, &causes) {
         let sentence = format!(
             "n{member} raised the alarm NOSPACE again at index {index}, instead of waiting for its earlier proposal"
         );
@@ -68,12 +74,11 @@ pub(super) fn check(
     }
 }
 
-/// Whether `member` proposed the alarm `entry` beside an earlier one. It may do so only if the call that proposed the
+/// Whether a member proposed the alarm `entry` beside an earlier one. It may do so only if the call that proposed the
 /// earlier one ended without learning its outcome.
 fn is_repeated(
     pass: &RaftLogReplayState<'_>,
     entry: &AgreedLogEntry<'_>,
-    member: u64,
     causes: &[&ClientCall<'_>],
 ) -> bool {
     // The entry has the index at which the member checked the write in place of an auth revision.
@@ -83,7 +88,7 @@ fn is_repeated(
     let deadlines = &pass.evidence.deadlines;
     let has_waited = |call: &&ClientCall<'_>| {
         call.known_outcome().is_some()
-            && !deadlines.has_fault(member, call.sent_us, call.ended_us)
+            && !deadlines.has_fault(call, call.ended_us)
             && call.ended_us <= call.sent_us.saturating_add(REQUEST_TIMEOUT_MIN_US)
     };
     earlier.is_some() && causes.iter().all(has_waited)

@@ -28,7 +28,7 @@ macro_rules! field {
         $all.push(*$value)
     };
     (members links, $value:ident, $all:ident) => {
-        $all.extend(numbers_after("n", $value.as_ref()))
+        $all.extend(without_clients($value.as_ref()).flat_map(|it| numbers_after("n", it)))
     };
     (members what, $value:ident, $all:ident) => {
         $all.extend(numbers_after("n", $value.as_ref()))
@@ -120,7 +120,8 @@ fault_events! {
     /// Ends all faults except slow links. A member stays down until its `Restart`.
     Heal = "heal";
 
-    // The simulated network. Faults overlap, and each has its own end event. `links` is like `n1 <-> n2+n3`.
+    // The simulated network. Faults overlap, and each has its own end event. `links` is like `n1 <-> n2+n3`, with
+    // the name of a client in quotes.
     Isolate { member: u64 } = "isolate n{member}";
     Rejoin { member: u64 } = "rejoin n{member}";
     Cut { links: S } = "cut {links}", if is_links(links);
@@ -246,9 +247,22 @@ impl<'t> FaultEvent<&'t str> {
         }
     }
 
+    /// Returns the clients at the ends of `links`.
+    pub(crate) fn clients(links: &str) -> impl Iterator<Item = &str> {
+        links.split('"').skip(1).step_by(2)
+    }
+
+    /// Whether `links` has a link between two members.
+    pub(crate) fn joins_members(links: &str) -> bool {
+        let members = String::from_iter(without_clients(links));
+        Self::clients(links).next().is_none() || members.split('>').all(|side| side.contains('n'))
+    }
+
     /// Returns the members that are alone on their side of `links`.
     pub(crate) fn single_sides(links: &str) -> impl Iterator<Item = u64> {
-        (links.split(' ')).filter_map(|side| side.strip_prefix('n')?.parse().ok())
+        without_clients(links)
+            .flat_map(|it| it.split(' '))
+            .filter_map(|side| side.strip_prefix('n')?.parse().ok())
     }
 }
 
@@ -285,7 +299,13 @@ impl<'d> Deserialize<'d> for FaultEvent<Text> {
 }
 
 fn is_links(text: &str) -> bool {
-    text.chars().all(|it| "n0123456789+<->→, ".contains(it))
+    let mut characters = without_clients(text).flat_map(str::chars);
+    characters.all(|it| "n0123456789+<->→, ".contains(it))
+}
+
+/// Returns the parts of `links` that are not the name of a client.
+fn without_clients(links: &str) -> impl Iterator<Item = &str> {
+    links.split('"').step_by(2)
 }
 
 fn is_etcd_exit(text: &str) -> bool {

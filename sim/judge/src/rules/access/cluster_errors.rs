@@ -4,6 +4,7 @@
 //! progress. The error is therefore judged like a success: some state during the call must authorise the caller.
 
 use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::reason::remark_on_refusal;
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::UNHEALTHY;
@@ -12,6 +13,7 @@ use crate::record::Outcome;
 use crate::record::operations::is_about_members;
 use crate::report::findings::CheckFindings;
 use crate::rules::replay_rule::ReplayRule;
+use crate::subjects::Subjects;
 use std::ops::RangeInclusive;
 
 pub(crate) struct ClusterErrorChecker {
@@ -48,12 +50,14 @@ impl ReplayRule for ClusterErrorChecker {
             };
             let is_last = *indices.end() >= window.high;
             if is_last && let Some(((end, _), error)) = call.returned().zip(cluster_error(call)) {
+                let mut subjects = Subjects::from(vec![*number]);
+                let reason = remark_on_refusal(pass, call, (*indices.end(), denial), &mut subjects);
                 let sentence = format!(
-                    "{} failed with `{error}`, which only a caller with access may get; expected `{}`",
+                    "{} failed with `{error}`, which only a caller with access may get; expected `{}`{reason}",
                     describe::call(call),
                     denial.text()
                 );
-                findings.violation(end.event, Property::P2, &sentence, vec![*number]);
+                findings.violation(end.event, Property::P2, &sentence, subjects);
             }
             !is_last
         });

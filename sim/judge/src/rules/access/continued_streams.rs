@@ -13,7 +13,6 @@ use crate::record::{CallStage, HistoryEventKind};
 use crate::report::findings::CheckFindings;
 use crate::rules::replay_rule::ReplayRule;
 use crate::rules::tokens::provider_expiry;
-use crate::subjects::Subjects;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -70,8 +69,9 @@ impl ReplayRule for ContinuedStreamChecker {
             let call = evidence.run.call(*number);
             if let Some(cause) = stream.missed_end(evidence, call) {
                 let (name, member) = (describe::call(call), call.member);
-                let sentence = format!("{name} got a further chunk after n{member} had {cause}");
-                let subjects = Subjects::at(&[], stream.access.denied_since).with_calls([*number]);
+                let (subjects, reason) = stream.access.explain(pass, call);
+                let sentence =
+                    format!("{name} got a further chunk after n{member} had {cause}{reason}");
                 findings.violation(call.ended, Property::P13, &sentence, subjects);
             }
         }

@@ -11,7 +11,6 @@ use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::replay_rule::ReplayRule;
 use crate::rules::tokens::{key_rotation, provider_expiry};
-use crate::subjects::Subjects;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -87,9 +86,8 @@ impl ReplayRule for RunningBackupChecker {
             if let Some((end, outcome)) = call.known_outcome().filter(|_| is_replayed)
                 && let Some(problem) = backup.problem(pass.evidence, call, outcome, end.at_us)
             {
-                let sentence = format!("{} {problem}", describe::call(call));
-                let subjects =
-                    Subjects::at(&[], backup.access.denied_since).with_calls([call.number]);
+                let (subjects, reason) = backup.access.explain(pass, call);
+                let sentence = format!("{} {problem}{reason}", describe::call(call));
                 let subjects = subjects.with_related(call.token.filter(|_| call.is_refused()));
                 findings.violation(end.event, Property::P16, &sentence, subjects);
             }
@@ -137,7 +135,7 @@ impl RunningBackup {
                 let from_us = applied.first_reaching(call.member, index, call.sent)?.at_us;
                 let commit = &evidence.deadlines.commit;
                 let (wait_us, local) = match evidence.history.header.limits {
-                    Some(_) => (CHUNK_DELAY_US_MAX, evidence.deadlines.delivery(call.member)),
+                    Some(_) => (CHUNK_DELAY_US_MAX, evidence.deadlines.delivery_to(call)),
                     None => (0, commit),
                 };
                 let is_late =

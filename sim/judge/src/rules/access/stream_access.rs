@@ -2,8 +2,10 @@
 
 use crate::facts::gatehouse::ClientCall;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::model::WatcherIdentity;
+use crate::facts::gatehouse::reason::remark_on_refusal;
+use crate::model::{Refusal, WatcherIdentity};
 use crate::record::Op;
+use crate::subjects::Subjects;
 use std::ops::RangeInclusive;
 
 #[derive(Default)]
@@ -13,9 +15,23 @@ pub(super) struct StreamAccess {
     pub(super) caller: Option<WatcherIdentity>,
     /// Log index from which the stream may not continue.
     pub(super) denied_since: Option<u64>,
+    /// The model's error at that index.
+    refusal: Option<Refusal>,
 }
 
 impl StreamAccess {
+    /// Returns the subjects of a finding about `call`, and a remark with the reason for the loss of its access, if any.
+    pub(super) fn explain(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+    ) -> (Subjects, String) {
+        let mut subjects = Subjects::at(&[], self.denied_since).with_calls([call.number]);
+        let loss = self.denied_since.zip(self.refusal);
+        let remark = loss.map(|loss| remark_on_refusal(pass, call, loss, &mut subjects));
+        (subjects, remark.unwrap_or_default())
+    }
+
     /// Visits the state in `pass.model`, which the log indices `indices` have. `lifetime` are the indices that the member
     /// had while `call` was streaming. In a history without `ends_every_stream`, a grant undoes an earlier denial unless
     /// `is_final`.
@@ -40,7 +56,9 @@ impl StreamAccess {
         if let Some(caller) = &self.caller
             && indices.start() <= lifetime.end()
         {
-            let is_denied = is_final || pass.model.check_watch(caller, call.op).is_err();
+            let refusal = pass.model.check_watch(caller, call.op).err();
+            let is_denied = is_final || refusal.is_some();
+            self.refusal = self.denied_since.and(self.refusal).or(refusal);
             self.denied_since = is_denied.then(|| self.denied_since.unwrap_or(*indices.start()));
         }
     }

@@ -358,8 +358,9 @@ pub(crate) fn escaped(text: &str) -> Value {
         let digits = bytes.iter().map(|byte| format!("\\x{byte:02x}"));
         digits.collect::<Vec<_>>().concat()
     };
+    let text = crate::record::key_bytes::bytes_of(text);
     let mut shown = String::new();
-    for chunk in text.as_bytes()[..text.len().min(TEXT_BYTES_MAX)].utf8_chunks() {
+    for chunk in text[..text.len().min(TEXT_BYTES_MAX)].utf8_chunks() {
         for character in chunk.valid().chars() {
             match character {
                 '\\' => shown += "\\\\",

@@ -56,7 +56,7 @@ pub(crate) fn check(
         .filter(|call| !call.is_lock_step())
     {
         let end_us = call.ended_us.min(deadlines.end_us);
-        let rule = match deadlines.has_fault(call.member, call.sent_us, end_us) {
+        let rule = match deadlines.has_fault(&call, end_us) {
             true => Rule::AnswerDuringFault,
             false => Rule::Answer,
         };
@@ -113,8 +113,8 @@ impl<'h> AnswerChecker<'h> {
     /// Returns whether the rule applies to `call`, or the problem.
     fn check(&self, call: &Call<'h>, end_us: u64) -> Result<bool, String> {
         let (response, delivery) = (
-            self.deadlines.response(call.member),
-            self.deadlines.delivery(call.member),
+            self.deadlines.response_to(call),
+            self.deadlines.delivery_to(call),
         );
         let mut due_us = response.due(call.sent_us);
         let mut waiting_us = 0;
@@ -123,7 +123,7 @@ impl<'h> AnswerChecker<'h> {
             due_us = response.due_after(call.sent_us, waiting_us);
         }
         if self.may_have_idle_token(call, call.sent_us) {
-            due_us = due_us.max(self.deadlines.idle_token_due(call.member, call.sent_us));
+            due_us = due_us.max(self.deadlines.idle_token_due(call));
         }
         if !response.is_calm(call.sent_us, end_us.min(due_us)) {
             due_us = due_us.max(self.due_after_disturbance(call, waiting_us));
@@ -218,7 +218,7 @@ impl<'h> AnswerChecker<'h> {
 
     /// Returns the deadline of a call that a disturbance may have affected.
     fn due_after_disturbance(&self, call: &Call<'h>, waiting_us: u64) -> u64 {
-        let response = self.deadlines.response(call.member);
+        let response = self.deadlines.response_to(call);
         let (from_us, wait_us) = match self.applied_us.get(&call.number) {
             Some(applied_us) => (*applied_us, 0),
             // A member repeats an unanswered ReadIndex request.

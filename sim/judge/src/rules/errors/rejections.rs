@@ -5,6 +5,7 @@
 
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::reason::{self, AuthChanges};
 use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
@@ -248,8 +249,8 @@ fn describe_valid_token(
     login: u64,
     subjects: &mut Subjects,
 ) -> String {
-    subjects.related_calls.push(login);
-    let valid = format!("the token from login call {login} was valid throughout the call");
+    let valid =
+        reason::of_valid_token(pass, call).map_or_else(String::new, |it| it.add_to(subjects));
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned()) else {
         return valid;
     };
@@ -283,14 +284,14 @@ fn report(
     };
     let text = describe::call(call);
     let mut subjects = Subjects::from(vec![call.number]);
+    // The replay is at the last state that the call may have seen.
+    let changes = || AuthChanges::until(pass, u64::MAX);
     let (property, sentence) = match (call.op, refusal) {
         (Op::Login { user, password }, Refusal::AuthFailed)
             if pass.model.accounts().login_error(user, password).is_none() =>
         {
-            let sentence = format!(
-                "{text} was refused, but `{password}` was {user}'s password throughout the call"
-            );
-            (Property::P5, sentence)
+            let reason = changes().of_password(user, password).add_to(&mut subjects);
+            (Property::P5, format!("{text} was refused, but {reason}"))
         }
         (Op::Login { .. }, Refusal::NotEnabled) => (
             Property::P5,
@@ -298,6 +299,13 @@ fn report(
                 "{text} was refused as if auth were disabled, but auth was enabled throughout the call"
             ),
         ),
+        (Op::Login { .. }, _) if !pass.model.accounts().is_enabled() => {
+            let reason = changes().why_allowed(call).add_to(&mut subjects);
+            (
+                Property::P5,
+                format!("{text} was refused with `{}`, but {reason}", refusal.text()),
+            )
+        }
         (_, Refusal::InvalidToken) => {
             let token = match call.token {
                 Some(_) if outlives_expiry(pass.evidence, call) => {
@@ -309,6 +317,18 @@ fn report(
             (
                 Property::P7,
                 format!("{text} was refused with `invalid auth token`, but {token}"),
+            )
+        }
+        (op, Refusal::PermissionDenied)
+            if pass
+                .model
+                .authorise(call.caller(), &op.place().unwrap_or(op.clone()))
+                .is_ok() =>
+        {
+            let reason = changes().why_allowed(call).add_to(&mut subjects);
+            (
+                Property::P3,
+                format!("{text} was refused with `{}`, but {reason}", refusal.text()),
             )
         }
         (_, refusal) => {

@@ -146,7 +146,7 @@ fn check_pending_renewals(
                 .is_none_or(|entry| entry.applied.index > index)
             && evidence
                 .deadlines
-                .response(call.member)
+                .response_to(call)
                 .is_calm(call.sent_us, expired.at_us)
     };
     if let Some(renewal) = evidence.run.calls.values().find(was_in_time) {

@@ -75,7 +75,7 @@ fn wrong_remaining(
             .iter()
             .rfind(|it| it.start.applied.index <= last_index)?,
     );
-    let response = evidence.deadlines.response(call.member);
+    let response = evidence.deadlines.response_to(call);
     let on_clock = |us: u64| drift_bounds(us.into(), evidence.token_rules());
     let left = |elapsed_us: u64| {
         first

@@ -2,14 +2,17 @@
 //! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys, and
 //! its stream then ends in time (P13).
 
+use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts};
+use crate::model::Refusal;
 use crate::model::WatcherIdentity;
 use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::replay_rule::ReplayRule;
+use crate::rules::stream_violation::StreamViolation;
 use crate::rules::watches::old_compactions;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -35,8 +38,8 @@ struct OpenElectionObserveCall {
     /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
     /// were written after the caller lost read permission.
     permitted_len: usize,
-    /// The log index at which the caller lost that permission. A later grant does not revive the stream.
-    revoked_at: Option<u64>,
+    /// The log index at which the caller lost that permission, and the model's error. A later grant does not revive the stream.
+    revoked_at: Option<(u64, Refusal)>,
 }
 
 impl ElectionObserveRpcChecker {
@@ -96,8 +99,8 @@ impl ReplayRule for ElectionObserveRpcChecker {
             observer
                 .revoked_at
                 .take_if(|_| index <= call.last_served_index);
-            if pass.model.check_watch(&observer.watcher, call.op).is_err() {
-                observer.revoked_at.get_or_insert(index);
+            if let Err(refusal) = pass.model.check_watch(&observer.watcher, call.op) {
+                observer.revoked_at.get_or_insert((index, refusal));
             }
             if observer.revoked_at.is_none() {
                 observer.permitted_len = observer.leaders.len();
@@ -110,7 +113,7 @@ impl ReplayRule for ElectionObserveRpcChecker {
     fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);
-            let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
+            let Some((_, Outcome::Ok(reply))) = call.known_outcome() else {
                 continue;
             };
             if pass.stop_index <= pass.evidence.bounds.of_call(call.number).high {
@@ -120,13 +123,11 @@ impl ReplayRule for ElectionObserveRpcChecker {
             findings.coverage.count(Rule::Observer, is_complete);
             let missed = || observer.find_missed(pass.evidence, call, reply.kvs.len());
             let wrong = match is_complete {
-                true => observer.find_violation(call, &reply.kvs).or_else(missed),
-                false => observer.find_violation_despite_resignation(pass, call, &reply.kvs),
+                true => observer.find_violation(&reply.kvs).or_else(missed),
+                false => observer.find_violation_despite_resignation(pass, &reply.kvs),
             };
-            if let Some((property, sentence)) =
-                wrong.or_else(|| observer.find_late_end(pass.evidence, call))
-            {
-                findings.violation(end.event, property, &sentence, vec![call.number]);
+            if let Some(violation) = wrong.or_else(|| observer.find_late_end(pass.evidence, call)) {
+                violation.report(pass, call, findings);
             }
         }
     }
@@ -155,19 +156,15 @@ impl OpenElectionObserveCall {
     fn find_violation_despite_resignation(
         &self,
         pass: &RaftLogReplayState<'_>,
-        call: &ClientCall<'_>,
         received: &[ReturnedKeyValue],
-    ) -> Option<(Property, String)> {
+    ) -> Option<StreamViolation> {
         let last = pass
             .evidence
             .log
-            .entry(self.revoked_at?)?
+            .entry(self.revoked_at?.0)?
             .applied
             .kv_revision;
-        Some(unpermitted(
-            call,
-            received.iter().find(|it| it.mod_revision > last)?,
-        ))
+        self.unpermitted(received.iter().find(|it| it.mod_revision > last)?)
     }
 
     fn find_missed(
@@ -175,40 +172,32 @@ impl OpenElectionObserveCall {
         evidence: &GatehouseFacts<'_>,
         call: &ClientCall<'_>,
         received: usize,
-    ) -> Option<(Property, String)> {
+    ) -> Option<StreamViolation> {
         let next = words::pair(self.leaders[..self.permitted_len].get(received)?);
         let due_us = evidence.delivery_due(call, evidence.known_us(call, self.indices[received]));
-        (due_us < call.ended_us).then(|| {
-            (
-                Property::P19,
-                format!("{} never received {next}", describe::call(call)),
-            )
-        })
+        let sentence = format!("never received {next}");
+        (due_us < call.ended_us)
+            .then(|| StreamViolation::new(Property::P19, ViolationKind::MissedEvent, sentence))
     }
 
     fn find_late_end(
         &self,
         evidence: &GatehouseFacts<'_>,
         call: &ClientCall<'_>,
-    ) -> Option<(Property, String)> {
-        let index = self.revoked_at.filter(|_| call.has_left_watch())?;
+    ) -> Option<StreamViolation> {
+        let loss @ (index, _) = self.revoked_at.filter(|_| call.has_left_watch())?;
         let known_us = evidence.known_us(call, index);
         (evidence.delivery_due(call, known_us) <= call.ended_us).then(|| {
             let sentence = format!(
-                "{} stayed open, but its user had lost read permission for the election at index {index}, which n{} had applied by {}",
-                describe::call(call),
+                "stayed open (n{} had applied index {index} by {})",
                 call.member,
                 words::seconds(known_us)
             );
-            (Property::P13, sentence)
+            StreamViolation::after_loss(ViolationKind::StayedOpen, sentence, loss)
         })
     }
 
-    fn find_violation(
-        &self,
-        call: &ClientCall<'_>,
-        received: &[ReturnedKeyValue],
-    ) -> Option<(Property, String)> {
+    fn find_violation(&self, received: &[ReturnedKeyValue]) -> Option<StreamViolation> {
         let wrong = received
             .iter()
             .enumerate()
@@ -218,23 +207,18 @@ impl OpenElectionObserveCall {
                 .leaders
                 .get(at)
                 .map_or_else(|| "no further leader".to_owned(), words::pair);
-            return Some((
-                Property::P19,
-                format!(
-                    "{} received {}, expected {expected}",
-                    describe::call(call),
-                    words::pair(received)
-                ),
-            ));
+            let sentence = format!("received {}, expected {expected}", words::pair(received));
+            let violation =
+                StreamViolation::new(Property::P19, ViolationKind::WrongEvent, sentence);
+            return Some(violation.with_event(received.mod_revision, words::pair(received)));
         }
-        Some(unpermitted(call, received.get(self.permitted_len)?))
+        self.unpermitted(received.get(self.permitted_len)?)
     }
-}
 
-fn unpermitted(call: &ClientCall<'_>, leader: &ReturnedKeyValue) -> (Property, String) {
-    let (call, leader) = (describe::call(call), words::pair(leader));
-    let sentence = format!(
-        "{call} received {leader}, although its user had already lost read permission for the election"
-    );
-    (Property::P13, sentence)
+    fn unpermitted(&self, leader: &ReturnedKeyValue) -> Option<StreamViolation> {
+        let sentence = format!("received {}", words::pair(leader));
+        let violation =
+            StreamViolation::after_loss(ViolationKind::LeakedEvent, sentence, self.revoked_at?);
+        Some(violation.with_event(leader.mod_revision, words::pair(leader)))
+    }
 }

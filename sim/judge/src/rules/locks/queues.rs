@@ -73,7 +73,7 @@ impl LockQueueChecker {
                 checker.expired.entry(last).or_default().push(call.number);
             } else if acquire_target(call.op).is_some() && !is_unknown_to_member(evidence, call) {
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
-                let response = evidence.deadlines.response(call.member);
+                let response = evidence.deadlines.response_to(call);
                 let deadline_us = response.due(end.at_us);
                 let is_due = deadline_us <= evidence.deadlines.end_us
                     && response.is_calm(call.sent_us, deadline_us);
@@ -108,7 +108,7 @@ impl LockQueueChecker {
                     describe::call(call),
                     describe::time(end),
                     crate::record::words::seconds(
-                        pass.evidence.deadlines.response(call.member).due(end.at_us)
+                        pass.evidence.deadlines.response_to(call).due(end.at_us)
                     )
                 );
                 findings.violation(end.event, Property::P19, &sentence, vec![*number]);
@@ -275,7 +275,7 @@ fn may_be_granted(
         return false;
     };
     // The member needs this long to notice that the client has given up.
-    let noticed_us = pass.evidence.deadlines.delivery(call.member).due(end.at_us);
+    let noticed_us = pass.evidence.deadlines.delivery_to(call).due(end.at_us);
     let entries = pass.evidence.log.entries();
     let before = entries.take_while(|entry| entry.first_applied.at_us <= noticed_us);
     let revision = before.last().map_or(0, |entry| entry.applied.kv_revision);

@@ -17,7 +17,7 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
         .values()
         .filter(|_| pass.stop_index > evidence.log.end);
     for call in calls.filter(|call| acquire_target(call.op).is_some() && call.outcome.is_some()) {
-        let response = evidence.deadlines.response(call.member);
+        let response = evidence.deadlines.response_to(call);
         let joined = (evidence.first_step_entry(call)).map(|it| it.first_applied);
         let joined_us = joined.filter(|at| at.event < call.ended).map(|at| at.at_us);
         let has_joined = joined_us.is_some();
@@ -25,7 +25,7 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
         let is_calm = response.is_calm(call.sent_us, call.ended_us);
         let since_us = joined_us.filter(|at_us| !response.is_calm(call.sent_us, *at_us));
         // Nor has it one while it waits for the decision about its token.
-        let token_due_us = evidence.deadlines.idle_token_due(call.member, call.sent_us);
+        let token_due_us = evidence.deadlines.idle_token_due(call);
         let admitted_us = token_due_us.min(joined_us.unwrap_or(u64::MAX));
         let is_idle = admitted_us > call.sent_us && may_have_idle_token(evidence, call);
         let since_us = since_us.max(is_idle.then_some(admitted_us));

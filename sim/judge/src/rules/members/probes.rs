@@ -3,7 +3,7 @@
 
 use crate::facts::gatehouse::AgreedLog;
 use crate::property::Property;
-use crate::record::{AnnotationKind, Event, History, HistoryEventKind};
+use crate::record::{Event, History, HistoryEventKind};
 use crate::report::findings::CheckFindings;
 use crate::subjects::Subjects;
 use std::collections::BTreeMap;
@@ -52,11 +52,8 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
         ];
         if let Some((what, _)) = hashes.into_iter().find(|(_, equal)| !equal) {
             let one = other.member;
-            let first = first_difference(history, member).filter(|_| kv_hash == other.kv_hash);
-            let first = first.unwrap_or_default();
-            let sentence = format!(
-                "n{one} and n{member} are both at index {index}, but their {what} differ{first}"
-            );
+            let sentence =
+                format!("n{one} and n{member} are both at index {index}, but their {what} differ");
             findings.violation(
                 event,
                 Property::P9,
@@ -80,11 +77,4 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
             );
         }
     }
-}
-
-/// Returns the end of a sentence that says how the auth data of `member` differs, if the simulator has noted that.
-fn first_difference(history: &History, member: u64) -> Option<String> {
-    let mut all = history.annotations();
-    let noted = all.find(|it| it.kind == AnnotationKind::Disagreement && it.member == member)?;
-    Some(format!(": {}", noted.description))
 }

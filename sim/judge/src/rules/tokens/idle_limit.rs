@@ -78,7 +78,7 @@ impl<'e> IdleLimit<'e> {
         let expired_us = expiries_us.chain(ended_us).min().unwrap_or(u64::MAX);
         let counted_us = self.after(self.counts_from_us(call, report), 3);
         self.after(expired_us, 1)
-            .min(deadlines.delivery(call.member).due(counted_us))
+            .min(deadlines.delivery_to(call).due(counted_us))
     }
 
     /// Returns the latest time from which the member of `call` may count the age of `report`.

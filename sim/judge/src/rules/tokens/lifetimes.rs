@@ -173,7 +173,7 @@ impl TokenTimeline<'_> {
     /// Returns the latest time at which a log entry can report that `call` has used its token.
     fn last_report_us(&self, evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> u64 {
         let deadlines = &evidence.deadlines;
-        let response = deadlines.response(call.member);
+        let response = deadlines.response_to(call);
         let used_us = response.due(handled_us(evidence, call));
         let due_us = response.due_after(used_us, self.limits.max_refresh_delay_us);
         if response.is_calm(call.sent_us, due_us) {
@@ -195,7 +195,7 @@ impl TokenTimeline<'_> {
         let (login, (end, _)) = call.token.zip(call.known_outcome())?;
         let (refreshes, deadlines) = (self.refreshes.get(&login)?, &pass.evidence.deadlines);
         let (response, quarter_us) = (
-            deadlines.response(call.member),
+            deadlines.response_to(call),
             self.limits.max_refresh_delay_us,
         );
         // A member must repeat a report that a fault has lost, unless it has restarted and no longer knows of the use.
@@ -246,7 +246,7 @@ impl TokenTimeline<'_> {
         let covered_us = self.limits.max_refresh_delay_us;
         let least_us = self.limits.min_idle_us.saturating_sub(covered_us);
         let idle_us = expired.at_us.checked_sub(call.sent_us)?;
-        let response = pass.evidence.deadlines.response(call.member);
+        let response = pass.evidence.deadlines.response_to(call);
         let since_us = call
             .sent_us
             .saturating_sub(covered_us.saturating_add(response.margin_us));
@@ -434,7 +434,7 @@ fn presentation_times(evidence: &GatehouseFacts<'_>) -> BTreeMap<u64, Vec<(u64, 
 fn handled_us(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> u64 {
     match call.known_outcome() {
         Some(_) => call.ended_us,
-        None => evidence.deadlines.delivery(call.member).due(call.ended_us),
+        None => evidence.deadlines.delivery_to(call).due(call.ended_us),
     }
 }
 

@@ -137,7 +137,7 @@ impl<'e> RunningCall<'e> {
     fn late_end(&self, findings: &mut CheckFindings) -> Option<String> {
         let (call, expired_ms) = (self.call, self.expired_ms(self.end_us)?);
         // A waiter's key is deleted before its call ends.
-        let deadline = self.evidence.deadlines.response(call.member);
+        let deadline = self.evidence.deadlines.response_to(call);
         let began_us = call.sent_us.max(self.accepted.first_applied.at_us);
         let since_us = self
             .end_us

@@ -132,7 +132,7 @@ fn check_forgery_is_answered(
     };
     let source = pass.evidence.run.call(login);
     let is_forged = matches!(source.op, Op::Login { .. }) && source.is_refused();
-    let response = pass.evidence.deadlines.response(call.member);
+    let response = pass.evidence.deadlines.response_to(call);
     let due_us = response.due(call.sent_us);
     if is_forged
         && call.op.is_data()

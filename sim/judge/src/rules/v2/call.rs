@@ -72,7 +72,7 @@ pub(super) fn denied_watches(timeline: &Timeline<'_>, deadlines: &Deadlines) -> 
         return BTreeSet::new();
     }
     let is_undisturbed = |watch: &&Call<'_>| {
-        (deadlines.delivery(watch.member)).is_calm(watch.sent_us, watch.ended_us)
+        (deadlines.delivery_to(watch)).is_calm(watch.sent_us, watch.ended_us)
             && !timeline
                 .calls
                 .values()

@@ -16,10 +16,10 @@ use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;
 use crate::record::{Op, Outcome, ReceivedWatchEvent, WatchCallResult, words};
 use crate::report::coverage::Rule;
-use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::report::findings::CheckFindings;
 use crate::rules::replay_rule::ReplayRule;
+use crate::rules::stream_violation::StreamViolation;
 use crate::rules::tokens::{jwt_expiry, key_rotation};
-use crate::subjects::Subjects;
 use crate::text::Text;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -173,7 +173,14 @@ impl ReplayRule for WatchChecker {
                     let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
                     let (_, sentence) = options::check(keys, watch, call.reply()?, &written)?;
                     let revision = options::wrong_revision(keys, call.reply()?, &written);
-                    Some((Property::P11, sentence, None, revision))
+                    Some(StreamViolation {
+                        revision,
+                        ..StreamViolation::new(
+                            Property::P11,
+                            ViolationKind::WrongResponse,
+                            sentence,
+                        )
+                    })
                 };
                 let stream = || {
                     let responses = streams.get(&call.number).filter(|_| is_complete)?;
@@ -181,31 +188,19 @@ impl ReplayRule for WatchChecker {
                         check_resumable(pass, call, responses).or_else(|| {
                             Some((Property::P11, check_stream(pass, call, &states, responses)?))
                         })?;
-                    Some((property, sentence, None, None))
+                    Some(StreamViolation::new(
+                        property,
+                        ViolationKind::WrongResponse,
+                        sentence,
+                    ))
                 };
                 end.or_else(changes)
                     .or_else(missed)
                     .or_else(options)
                     .or_else(stream)
             });
-            if let (Some((property, sentence, calls, revision)), Some((end, _))) =
-                (found, call.returned())
-            {
-                let subjects = Subjects {
-                    revision,
-                    ..Subjects::from(vec![call.number]).with_calls(calls)
-                };
-                let violation = PropertyViolation::new(
-                    end.event,
-                    property,
-                    format!("{call} {sentence}"),
-                    subjects,
-                );
-                findings.record(violation.with_headline(describe::headline(
-                    pass.evidence.run,
-                    call,
-                    ViolationKind::WrongResponse,
-                )));
+            if let Some(violation) = found.filter(|_| call.returned().is_some()) {
+                violation.report(pass, call, findings);
             }
         }
     }
@@ -293,7 +288,7 @@ impl WatchChecker {
         watch: &OpenWatch,
         watched: &WatchCallResult,
         findings: &mut CheckFindings,
-    ) -> Option<WatchViolation> {
+    ) -> Option<StreamViolation> {
         let (evidence, call) = (pass.evidence, pass.evidence.run.call(watch.call));
         let due_us = |index| evidence.delivery_due(call, evidence.known_us(call, index));
         let overdue = |index| {
@@ -339,7 +334,12 @@ impl WatchChecker {
                 words::change(&missed),
                 overdue(index_of(&missed))?
             );
-            return Some((Property::P11, sentence, None, Some(missed.revision)));
+            let violation =
+                StreamViolation::new(Property::P11, ViolationKind::MissedEvent, sentence);
+            return Some(StreamViolation {
+                revision: Some(missed.revision),
+                ..violation
+            });
         }
         if let Some((index, _)) = self
             .compactions
@@ -347,25 +347,31 @@ impl WatchChecker {
             .find(|(_, oldest)| first_revision(call) < Some(*oldest))
             && *index <= call.served?.index
         {
-            return Some((
+            let sentence = format!(
+                "was not cancelled, but its first revision was compacted: {}",
+                overdue(*index)?
+            );
+            return Some(StreamViolation::new(
                 Property::P11,
-                format!(
-                    "was not cancelled, but its first revision was compacted: {}",
-                    overdue(*index)?
-                ),
-                None,
-                None,
+                ViolationKind::WrongResponse,
+                sentence,
             ));
         }
         let lost = watch.lost?;
-        let (reason, by) = describe_loss(pass, lost);
-        let sentence = format!("was not cancelled, but {reason}: {}", overdue(lost.index)?);
-        Some((Property::P13, sentence, by, None))
+        let sentence = format!("was not cancelled ({})", overdue(lost.index)?);
+        Some(StreamViolation::after_loss(
+            ViolationKind::StayedOpen,
+            sentence,
+            lost.cause(),
+        ))
     }
 }
 
-/// The violated property, the problem, the call that revoked the access, and the revision of the wrong event.
-type WatchViolation = (Property, String, Option<u64>, Option<i64>);
+impl WatchPermissionLoss {
+    fn cause(self) -> (u64, Refusal) {
+        (self.index, self.refusal)
+    }
+}
 
 impl OpenWatch {
     /// Checks whether the watch still has its permission after the auth change at log index `index`. If it does not,
@@ -406,20 +412,17 @@ impl OpenWatch {
         call: &ClientCall<'_>,
         watched: &WatchCallResult,
         has_other_cause: bool,
-    ) -> Option<WatchViolation> {
+    ) -> Option<StreamViolation> {
         // The applied index at the end of the call may be lower, after a restart.
         let reached = pass.evidence.applied_indices.max_during(call);
         let lost = self.lost.filter(|lost| lost.index <= reached);
         if let Some(lost) = lost {
             let mut changes = watched.changes.iter();
             if let Some(late) = changes.find(|change| change.revision > lost.revision) {
-                let (reason, by) = describe_loss(pass, lost);
-                let sentence = format!(
-                    "received {}, but should have ended at revision {}: {reason}",
-                    words::change(late),
-                    lost.revision
-                );
-                return Some((Property::P13, sentence, by, Some(late.revision)));
+                let sentence = format!("received {}", words::change(late));
+                let violation =
+                    StreamViolation::after_loss(ViolationKind::LeakedEvent, sentence, lost.cause());
+                return Some(violation.with_event(late.revision, words::change(late)));
             }
         }
         let ended = watched.ended.as_ref()?;
@@ -428,36 +431,18 @@ impl OpenWatch {
         {
             return None;
         }
-        let (reason, by) = lost.map_or_else(
-            || ("its permission had not been revoked".to_owned(), None),
-            |lost| describe_loss(pass, lost),
-        );
-        let sentence = format!(
-            "was cancelled with `{}`, but {reason}",
-            ended.escape_debug()
-        );
-        Some((Property::P13, sentence, by, None))
+        let sentence = format!("was cancelled with `{}`", ended.escape_debug());
+        Some(match lost {
+            Some(lost) => {
+                let sentence = format!("{sentence} instead of `{}`", lost.refusal.text());
+                StreamViolation::after_loss(ViolationKind::WrongResponse, sentence, lost.cause())
+            }
+            None => {
+                let sentence = format!("{sentence}, but its permission had not been revoked");
+                StreamViolation::new(Property::P13, ViolationKind::Cancelled, sentence)
+            }
+        })
     }
-}
-
-/// Describes how a watch lost its permission. Returns the text and, if it is known, the number of the call that revoked
-/// the permission.
-fn describe_loss(
-    pass: &RaftLogReplayState<'_>,
-    lost: WatchPermissionLoss,
-) -> (String, Option<u64>) {
-    let WatchPermissionLoss { index, refusal, .. } = lost;
-    let by = pass.changes.iter().find(|change| change.index == index);
-    let by = by.map(|change| change.call);
-    let what = by.map_or_else(
-        || "a snapshot".to_owned(),
-        |call| describe::call(pass.evidence.run.call(call)),
-    );
-    let why = refusal.text();
-    (
-        format!("{what} revoked its access at index {index} (`{why}`)"),
-        by,
-    )
 }
 
 /// Compares the events that a watch received with the events that it should receive. The received events must be a
@@ -470,7 +455,7 @@ fn check_changes(
     call: &ClientCall<'_>,
     watched: &WatchCallResult,
     is_complete: bool,
-) -> Option<WatchViolation> {
+) -> Option<StreamViolation> {
     let known = pass.model.kv_revision();
     let is_known = |change: &&ReceivedWatchEvent| is_complete || change.revision <= known;
     let received = watched.changes.iter().filter(is_known).collect();
@@ -483,7 +468,10 @@ fn check_changes(
         ..=1 => wrong.to_string(),
         count => format!("{wrong}; the same event arrived {count} times"),
     };
-    Some((Property::P11, sentence, None, Some(event.revision)))
+    Some(
+        StreamViolation::new(Property::P11, ViolationKind::WrongEvent, sentence)
+            .with_event(event.revision, words::change(event)),
+    )
 }
 
 /// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass

@@ -20,7 +20,7 @@ pub(super) fn check_stream(
         .sent_us
         .saturating_add(watch.for_ms.saturating_mul(500))
         .max(call.last_served_us);
-    let response = pass.evidence.deadlines.response(call.member);
+    let response = pass.evidence.deadlines.response_to(call);
     let is_due =
         response.due(middle_us) < call.ended_us && response.is_calm(call.sent_us, call.ended_us);
     // `docs/auth.md`: the watch "names the oldest revision that is available". After an old compaction, that is the next one.

@@ -1,4 +1,4 @@
-//! Validates a plan's JWT settings and client certificates.
+//! Validates a plan's JWT settings, and the users and certificates of its clients.
 
 use super::value::{CheckResult, invalid, span};
 use crate::plan::jwt::METHODS;
@@ -68,6 +68,23 @@ impl Plan {
                     format!("there is no certificate for \"{name}\"; expected one of {known}"),
                 );
             }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_users_of_clients(&self) -> CheckResult {
+        let has_auth = self.setup.iter().any(|step| step.op == Op::AuthEnable {});
+        for client in &self.clients {
+            let problem = match &client.user {
+                Some(user) if self.login_of(user).is_none() => {
+                    format!("neither `users` nor `setup` has the user \"{user}\"")
+                }
+                Some(_) if !has_auth => {
+                    "the set-up does not enable authentication; use a `login` step".to_owned()
+                }
+                _ => continue,
+            };
+            return invalid(format!("client \"{}\", user", client.name), problem);
         }
         Ok(())
     }

@@ -282,6 +282,12 @@ impl Plan {
                 .iter()
                 .try_for_each(|member| self.check_member(field, *member)),
             MemberSelector::Named(_) => Ok(()),
+            MemberSelector::Client(name) => invalid(
+                field,
+                format!(
+                    "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\", \"last-follower\" or {{ fault = N }}, not \"{name}\""
+                ),
+            ),
             MemberSelector::HitBy { fault } => match self.fault_target(*fault) {
                 None | Some(MemberSelector::HitBy { .. }) => invalid(
                     field,
@@ -542,6 +548,7 @@ impl Plan {
                 return invalid(format!("{field}, user"), problem);
             }
         }
+        self.check_users_of_clients()?;
         match &self.liveness {
             Some(liveness) if !created.contains(liveness.user.as_str()) => invalid(
                 "liveness.user",
@@ -625,8 +632,20 @@ impl Plan {
             if side.is_empty() {
                 return invalid(field, "each of the two groups needs at least one member");
             }
-            side.iter()
-                .try_for_each(|member| self.check_members(&field, member))?;
+            for it in side {
+                match it.client() {
+                    Some(name) if self.clients.iter().any(|it| it.name == name) => {}
+                    Some(name) => {
+                        return invalid(
+                            field,
+                            format!(
+                                "\"{name}\" is not the name of a client, nor \"any\", \"leader\", \"follower\" or \"last-follower\""
+                            ),
+                        );
+                    }
+                    None => self.check_members(&field, it)?,
+                }
+            }
         }
         if b.iter().all(|it| it.number().is_some() && a.contains(it)) {
             return invalid(format!("{field}, b"), "needs a member that is not in `a`");

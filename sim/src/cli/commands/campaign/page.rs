@@ -10,6 +10,7 @@ use crate::cli::progress::print_stderr;
 use crate::cli::stored_result::StoredRunResult;
 use gatehouse_check::file_error::with_path;
 use gatehouse_check::static_page::{page, table, tag};
+use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_plans::findings::{RunConditions, Triage};
@@ -56,13 +57,14 @@ pub(crate) fn print_page_path(
 }
 
 impl Campaign {
-    /// Returns the name of `run`. The plan is stored beside the history unless it is a scenario's.
     fn name_of(run: &StoredRunResult) -> String {
-        let plan = run.history.as_ref().map(|it| it.with_extension("toml"));
-        let seed = format!("{}{}", run.seed, run.variation);
-        match plan.filter(|it| it.is_file() && !run_name::is_generated(&run.scenario)) {
-            Some(plan) => run_name::of(plan, &seed),
-            None => run_name::of_scenario(&run.scenario, &seed),
+        let file = run
+            .history
+            .as_ref()
+            .filter(|_| !run_name::is_generated(&run.scenario));
+        match file.and_then(|file| Some((file, load_history(file).ok()?))) {
+            Some((file, history)) => StoredRun::find(file, &history).name,
+            None => run_name::of_scenario(&run.scenario, &format!("{}{}", run.seed, run.variation)),
         }
     }
 

@@ -181,16 +181,16 @@ impl Campaign {
                     .push(run);
             }
             if run.verdict != VerdictKind::Ok && run.findings.is_empty() {
-                let property = run.property.as_deref().unwrap_or_default();
+                // One mistake can violate several properties, depending on the timing.
+                let cause = match &run.reason {
+                    Some(reason) => format!("({reason})"),
+                    None => run.property.clone().unwrap_or_default(),
+                };
                 let bug = run
                     .bug
                     .as_ref()
                     .map(|bug| format!(" with the planted bug {bug}"));
-                let name = format!(
-                    "{} {property}{}",
-                    run.verdict.word(),
-                    bug.unwrap_or_default()
-                );
+                let name = format!("{} {cause}{}", run.verdict.word(), bug.unwrap_or_default());
                 groups.entry((name, None)).or_default().push(run);
             }
         }

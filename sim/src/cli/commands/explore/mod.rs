@@ -14,7 +14,7 @@ use crate::cli::etcd;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::output::triage_of;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::report_directory::{ReportDirectory, keep_plan, write_orders, write_plan};
+use crate::cli::report_directory::{ReportDirectory, write_orders, write_plan};
 use crate::cli::run_log;
 use crate::cli::seed_args::SeedShard;
 use gatehouse_judge::property::Property;
@@ -116,7 +116,8 @@ pub(crate) fn execute(
         None => verdict_of_passes(&mut result, orders.as_ref(), (command, args)),
     };
     if verdict.is_ok() && bug.is_none() {
-        store_plain_run(&spec, &mut directory)?;
+        // The run without delays stands for a search that has passed.
+        directory.store_if_needed(&run(&spec.plan, spec.seed, &spec.options))?;
     }
     record.finish((verdict.kind == VerdictKind::Undecided).then_some(&verdict.sentence))?;
     let proof = result.proof;
@@ -256,20 +257,8 @@ fn repeat_logged_failures(
                 variation,
                 ..Plan::clone(&spec.plan)
             };
-            if let Some(history) =
-                directory.store_if_needed(&run(&plan.into(), spec.seed, &spec.options))?
-            {
-                keep_plan(&history, &spec.plan)?;
-            }
+            directory.store_if_needed(&run(&plan.into(), spec.seed, &spec.options))?;
         }
-    }
-    Ok(())
-}
-
-/// The run without delays stands for a search that has passed.
-fn store_plain_run(spec: &RunSpec, directory: &mut ReportDirectory) -> Result<(), CommandError> {
-    if let Some(history) = directory.store_if_needed(&run(&spec.plan, spec.seed, &spec.options))? {
-        keep_plan(&history, &spec.plan)?;
     }
     Ok(())
 }
@@ -294,8 +283,8 @@ fn begin_record(
     SearchRecord::begin(&name, command.shard, args, bug, Some(resumable))
 }
 
-/// Stores the plan and the orders of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
-/// replayed from that file.
+/// Stores the orders of a failing run. The name of a run has its delays but not its stall, so a run with a stall is replayed
+/// from a copy of its plan.
 fn store_plan(
     history: &Path,
     failing: &Plan,
@@ -305,9 +294,7 @@ fn store_plan(
     if let Some(orders) = orders.filter(|_| failing.variation.order.is_some()) {
         write_orders(history, orders)?;
     }
-    if failing.stalls == selected.plan.stalls {
-        keep_plan(history, &selected.plan)?;
-    } else {
+    if failing.stalls != selected.plan.stalls {
         selected.source = PlanSource::File(write_plan(history, failing)?);
     }
     Ok(())

@@ -33,7 +33,11 @@ pub(super) fn print_details(out: &mut impl Write, orders: &OrderSummary) -> io::
     let legend = Vec::from_iter(legend).join(", ");
     print_wrapped(out, format_args!("    events: {legend}"))?;
     if !orders.failed.is_empty() {
-        for (verb, orders) in [("fail", &orders.failed), ("pass", &orders.passed)] {
+        let failed = orders
+            .failed_by_property
+            .iter()
+            .map(|(name, orders)| (name.as_str(), orders));
+        for (verb, orders) in failed.chain([("pass", &orders.passed)]) {
             let names = String::from_iter(orders.iter().map(|it| format!(" {it}")));
             print_wrapped(out, format_args!("    {verb} ({}):{names}", orders.len()))?;
         }

@@ -79,7 +79,7 @@ fn compare_in_a_nested_txn_needs_read_permission() {
     let call = script.force_allow("alice", 2, Some(alice), txn(vec![], vec![inner]));
     let words = [
         "txn of txn of compare /secret, put /app/x",
-        "alice had no permission",
+        "has ever granted read access to /secret",
     ];
     assert_violates(&script.history(), "P12", &[call], &words);
 }
@@ -92,7 +92,7 @@ fn write_sent_after_an_acknowledged_revocation_must_be_denied() {
     let put = script.force_allow("alice", 2, Some(alice), put("/app/x", "1"));
     let words = [
         "was allowed at index",
-        "alice had no permission after",
+        "had ended alice's write access to /app/x",
         "root revoke-role alice app on n1",
     ];
     assert_violates(&script.history(), "P2", &[put, revocation], &words);
@@ -151,7 +151,7 @@ fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
         &script.history(),
         "P3",
         &[call, grant],
-        &["alice had permission since"],
+        &["had given alice the access"],
     );
 }
 
@@ -260,7 +260,7 @@ fn applying_an_unauthorised_write_is_a_violation_even_if_the_client_timed_out() 
         &script.history(),
         "P12",
         &[call],
-        &["alice had no permission"],
+        &["none of alice's roles has ever granted write access to /other"],
     );
 }
 

@@ -34,7 +34,9 @@ fn token_issued_for_an_old_password_must_not_allow_a_write() {
     let words = [
         &format!("call {put} (mallory put /app/x on n2 at "),
         "was allowed at index",
-        &format!("its token came from login {login} with alice's password `old`"),
+        &format!(
+            "had ended the password `old` and its tokens, before login {login} issued this one"
+        ),
         &format!("call {change} (root change-password alice on n1 at "),
         "acknowledged at",
         "[P6]",
@@ -91,12 +93,12 @@ fn change_to_an_unrelated_user_must_not_cause_a_login_retry() {
 #[test]
 fn accepting_the_old_password_after_a_password_change_is_a_violation() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
-    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
     let login = script.log_in("mallory", 2, "alice", "old");
     assert_violates(
         &script.history(),
         "P5",
-        &[login],
+        &[login, change],
         &["password `old`, which was not alice's"],
     );
 }
@@ -106,16 +108,13 @@ fn lagging_member_must_not_reject_the_new_password() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let old_index = script.index();
     script.lagging.insert(3);
-    script.execute("root", 1, Some(root), change_password("alice", "new"));
+    let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
     let login = script.invoke("alice", 3, None, login("alice", "new"));
     let _ = script.serve(login, old_index);
     script.respond(login, Err(Refusal::AuthFailed));
     script.catch_up(3);
-    let words = [
-        "was refused, but",
-        "`new` was alice's password throughout the call",
-    ];
-    assert_violates(&script.history(), "P5", &[login], &words);
+    let words = ["was refused, but", "had made `new` alice's password"];
+    assert_violates(&script.history(), "P5", &[login, change], &words);
 }
 
 #[test]
@@ -202,8 +201,8 @@ fn rejecting_a_valid_token_is_a_violation() {
         assert_violates(
             &script.history(),
             "P7",
-            &[call],
-            &["was valid throughout the call"],
+            &[call, login],
+            &["was valid, and nothing had ended it"],
         );
     }
 }
@@ -230,7 +229,7 @@ fn invalid_token_error_is_allowed_only_if_the_token_was_invalidated() {
     script.restart(2, 3);
     let call = script.invoke("alice", 2, Some(login), get("/app/x"));
     script.respond(call, Err(Refusal::InvalidToken));
-    assert_violates(&script.history(), "P7", &[call], &[]);
+    assert_violates(&script.history(), "P7", &[call, login], &[]);
 }
 
 #[test]

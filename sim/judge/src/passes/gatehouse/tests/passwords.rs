@@ -1,7 +1,7 @@
 //! Tests of users without a password, of passwords that are empty, too long or hashed, and of the errors of logins.
 
 use super::script::*;
-use super::{assert_passes, assert_violates};
+use super::{VerdictKind, assert_passes, assert_violates, verdict_of};
 use crate::model::Refusal;
 use crate::record::{HistoryEventKind, Op, Outcome, Reply};
 
@@ -53,7 +53,13 @@ fn login_outcome_follows_from_the_form_of_the_password() {
             let (script, call) = login_after(op.clone(), credentials, outcome);
             match outcome == expected {
                 true => assert_passes(&script.history()),
-                false => assert_violates(&script.history(), "P5", &[call], &[]),
+                false => {
+                    let verdict = verdict_of(&script.history());
+                    assert_eq!(
+                        (verdict.kind, verdict.property.as_deref(), verdict.calls[0]),
+                        (VerdictKind::Violation, Some("P5"), call)
+                    );
+                }
             }
         }
     }

@@ -29,6 +29,7 @@ fn script_with_grants(grants: &[(&str, &str)]) -> (TestHistoryBuilder, u64, Vec<
 }
 
 /// Number of the call that enables auth in [`TestHistoryBuilder::with_auth`].
+const ALICES_CREATION_CALL: u64 = 3;
 const AUTH_ENABLE_CALL: u64 = 7;
 
 #[test]
@@ -42,13 +43,13 @@ fn allowing_a_forbidden_call_at_a_key_range_boundary_is_a_violation() {
     for (grants, op) in edges {
         let (mut script, alice, _) = script_with_grants(grants);
         let call = script.force_allow("alice", 2, Some(alice), op);
-        let words = ["alice may only readwrite /app/", "does not cover the range"];
+        let words = ["has ever granted", "alice may only readwrite prefix /app/"];
         assert_violates(&script.history(), "P14", &[call], &words);
     }
     // A key far from every boundary is not a range error.
     let (mut script, alice, _) = script_with_grants(&[("a", "c")]);
     let call = script.force_allow("alice", 2, Some(alice), write("z"));
-    assert_violates(&script.history(), "P1", &[call], &["no permission"]);
+    assert_violates(&script.history(), "P1", &[call], &["has ever granted"]);
     // A permission that was revoked is not a range error either.
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -65,7 +66,7 @@ fn allowing_a_forbidden_call_at_a_key_range_boundary_is_a_violation() {
         &script.history(),
         "P2",
         &[call, revocation],
-        &["no permission"],
+        &["had ended alice's"],
     );
 }
 
@@ -99,7 +100,7 @@ fn denying_a_permitted_call_at_a_key_range_boundary_is_a_violation() {
         &script.history(),
         "P3",
         &[call, grant_calls],
-        &["had permission"],
+        &["had given alice"],
     );
 }
 
@@ -110,17 +111,12 @@ fn recreating_a_deleted_role_must_not_restore_old_role_assignments() {
     let role = || crate::text::Text::from("app");
     let root = Some(root);
     let deleted = script.execute("root", 1, root, Op::RoleDelete { role: role() });
-    let recreated = script.execute("root", 1, root, Op::RoleAdd { role: role() });
+    script.execute("root", 1, root, Op::RoleAdd { role: role() });
     let op = grant("app", GrantKind::Readwrite, "/app/", "/app0");
     script.execute("root", 1, root, op);
     let call = script.force_allow("alice", 2, Some(alice), write("/app/x"));
     let words = ["alice had lost the role when", "does not restore it"];
-    assert_violates(
-        &script.history(),
-        "P15",
-        &[call, deleted, recreated],
-        &words,
-    );
+    assert_violates(&script.history(), "P15", &[call, deleted], &words);
 }
 
 #[test]
@@ -128,10 +124,15 @@ fn recreated_user_does_not_inherit_its_former_roles() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let root = Some(root);
     let deleted = script.execute("root", 1, root, user_delete("alice"));
-    let recreated = script.execute("root", 1, root, user_add("alice", "old"));
+    script.execute("root", 1, root, user_add("alice", "old"));
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.force_allow("alice", 2, Some(alice), write("/app/x"));
-    assert_violates(&script.history(), "P15", &[call, deleted, recreated], &[]);
+    assert_violates(
+        &script.history(),
+        "P15",
+        &[call, deleted],
+        &["does not restore it"],
+    );
 }
 
 #[test]
@@ -201,7 +202,7 @@ fn allowing_an_admin_call_from_a_non_admin_is_a_violation() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.force_allow("alice", 2, Some(alice), user_add("eve", "e"));
-    assert_violates(&script.history(), "P16", &[call], &["no permission"]);
+    assert_violates(&script.history(), "P16", &[call], &["has ever granted"]);
 
     // For a user whose admin role was revoked, the violation is P2.
     let (mut script, root) = TestHistoryBuilder::with_auth();
@@ -213,7 +214,7 @@ fn allowing_an_admin_call_from_a_non_admin_is_a_violation() {
         &script.history(),
         "P2",
         &[call, revocation],
-        &["no permission"],
+        &["had ended alice's"],
     );
 }
 
@@ -226,7 +227,12 @@ fn users_must_be_allowed_to_list_their_own_roles() {
     let index = script.index();
     let _ = script.serve(call, index);
     script.respond(call, Err(Refusal::PermissionDenied));
-    assert_violates(&script.history(), "P16", &[call], &["had permission"]);
+    assert_violates(
+        &script.history(),
+        "P16",
+        &[call, ALICES_CREATION_CALL],
+        &["had given alice"],
+    );
 }
 
 /// Builds a history in which the user `user_name` sends `op` and receives `response`. The member answers without
@@ -285,7 +291,7 @@ fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
             MOVE_LEADER,
             done.clone(),
             "P16",
-            "alice had no permission",
+            "none of alice's roles",
         ),
         // This error implies that the caller passed the permission check.
         (
@@ -293,7 +299,7 @@ fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
             MOVE_LEADER,
             Err(Refusal::NotLeader),
             "P16",
-            "alice had no permission",
+            "none of alice's roles",
         ),
         ("", Op::Defragment {}, done.clone(), "P2", "an anonymous"),
         (
@@ -312,13 +318,12 @@ fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
             },
             Err(Refusal::PermissionDenied),
             "P16",
-            "alice had permission",
+            "it needs no permission",
         ),
     ];
     for (user_name, op, response, property, words) in rows {
         // Only an anonymous caller loses access when auth is enabled.
-        let depends_on_auth =
-            user_name.is_empty() && matches!(op, Op::MoveLeader { .. } | Op::Defragment {});
+        let depends_on_auth = user_name.is_empty();
         let (history, call) = history_with_response(user_name, op, response);
         let calls = [call, AUTH_ENABLE_CALL];
         let named = if depends_on_auth {

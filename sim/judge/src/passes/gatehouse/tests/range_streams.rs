@@ -85,7 +85,7 @@ fn range_stream_gets_no_chunk_once_a_revocation_is_visible() {
         let op = serde_json::json!({"do": "get", "key": "/app/", "range_end": "/app0", "in_parts": true});
         let call = script.invoke("alice", 1, Some(alice), serde_json::from_value(op).unwrap());
         let answer = script.serve(call, script.index());
-        script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+        let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
         script.push(HistoryEventKind::Stage {
             call,
             step: "read".into(),
@@ -95,7 +95,12 @@ fn range_stream_gets_no_chunk_once_a_revocation_is_visible() {
         });
         script.respond(call, answer);
         match is_visible {
-            true => assert_violates(&script.history(), "P13", &[call], &["a further chunk"]),
+            true => assert_violates(
+                &script.history(),
+                "P13",
+                &[call, revocation],
+                &["a further chunk"],
+            ),
             false => assert_passes(&script.history()),
         }
     }

@@ -6,6 +6,8 @@ use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Op, Reply};
 
+const ALICES_GRANT_CALL: u64 = 6;
+
 #[test]
 fn linearizable_read_must_not_be_stale() {
     let mut script = TestHistoryBuilder::new();
@@ -70,7 +72,7 @@ fn linearizable_read_must_not_be_denied_after_permission_was_granted() {
         &script.history(),
         "P3",
         &[read, grant],
-        &["bob had permission since"],
+        &["had given bob the access"],
     );
 }
 
@@ -85,7 +87,7 @@ fn linearizable_read_must_reject_a_token_after_a_password_change() {
         &script.history(),
         "P6",
         &[read, alice, change],
-        &["password `old`"],
+        &["had ended its token"],
     );
 }
 
@@ -121,7 +123,7 @@ fn serializable_read_must_not_combine_old_permissions_with_new_data() {
         &script.history(),
         "P4",
         &[call, revocation],
-        &["had no permission"],
+        &["had ended alice's read access"],
     );
 }
 
@@ -235,7 +237,7 @@ fn allowing_a_read_without_permission_is_a_violation() {
         &script.history(),
         "P12",
         &[call],
-        &["alice had no permission", "read access to /other"],
+        &["none of alice's roles", "read access to /other"],
     );
 }
 
@@ -253,7 +255,7 @@ fn error_response_must_match_the_cluster_state_at_some_moment_during_the_call() 
     };
     assert_passes(&check(Refusal::PermissionDenied, true).0);
     let (history, call) = check(Refusal::PermissionDenied, false);
-    assert_violates(&history, "P3", &[call], &["was refused"]);
+    assert_violates(&history, "P3", &[call, ALICES_GRANT_CALL], &["was refused"]);
     // With a simple token, no auth change justifies a stale-revision error.
     for revokes in [true, false] {
         let (history, call) = check(Refusal::OldRevision, revokes);

@@ -127,8 +127,8 @@ fn lagging_member_must_not_reject_a_valid_token_on_a_serializable_read() {
     assert_violates(
         &script.history(),
         "P7",
-        &[call],
-        &["was valid throughout the call"],
+        &[call, alice],
+        &["was valid, and nothing had ended it"],
     );
 }
 

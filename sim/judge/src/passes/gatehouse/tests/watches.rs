@@ -117,7 +117,7 @@ fn watch_must_end_when_its_permission_is_revoked() {
         &script.history(),
         "P13",
         &[watching.call, revocation],
-        &["received /app/x=2 of revision 4, but should have ended at revision 3"],
+        &["received /app/x=2 of revision 4, but the revoke-role"],
     );
     let (mut script, watching, revocation) = watch_with_revocation();
     watching.end(&mut script, vec![], Some(Refusal::InvalidToken));
@@ -257,7 +257,7 @@ fn watch_responses_must_arrive_in_time_on_a_stable_cluster() {
         let (mut script, watching, revocation) = watch_on_stable_cluster(after_ms);
         watching.leave(&mut script, received());
         if is_late {
-            let words = ["was not cancelled", "permission denied"];
+            let words = ["was not cancelled", "had ended alice's read access"];
             assert_violates(
                 &script.history(),
                 "P13",
@@ -320,7 +320,7 @@ fn watch_must_end_when_a_permission_revocation_arrives_in_a_snapshot() {
             &script.history(),
             "P13",
             &[watching.call, revoked],
-            &["revision 1"],
+            &["received /app/x=1 of revision 2"],
         );
     }
 }

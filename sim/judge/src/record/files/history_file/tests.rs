@@ -314,6 +314,7 @@ fn history_file_with_a_gap_in_etcds_log_is_rejected() {
 fn saved_history_loads_unchanged() {
     let header = Header {
         variation: "/3:1".to_owned(),
+        plan: Some("version = 1\nname = \"s\"\n".to_owned()),
         format: FORMAT.into(),
         version: FORMAT_VERSION,
         scenario: "s".into(),

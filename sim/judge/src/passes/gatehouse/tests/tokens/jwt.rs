@@ -159,7 +159,7 @@ fn password_change_invalidates_a_jwt() {
     correct.execute("alice", 3, Some(alice), get("/app/x"));
     correct.execute("alice", 3, Some(alice), Op::LeaseGrant { lease: 7, ttl: 9 });
     let call = correct.force_allow("alice", 3, Some(alice), put("/app/x", "2"));
-    let words = ["claims auth revision", "invalidated it"];
+    let words = ["had ended its JWT of auth revision"];
     assert_violates(&correct.history(), "P6", &[call, alice, change], &words);
 }
 
@@ -221,7 +221,7 @@ fn jwt_expires_according_to_each_members_own_clock() {
             *member = 2;
         }
     }
-    assert_violates(&wrong, "P7", &[early], &["valid throughout the call"]);
+    assert_violates(&wrong, "P7", &[early, alice], &["nothing had ended it"]);
 
     script.wait_ms(TTL_MS.unsigned_abs());
     let late = script.force_allow("alice", 2, Some(alice), put("/app/x", "3"));

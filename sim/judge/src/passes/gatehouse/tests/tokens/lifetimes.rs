@@ -196,7 +196,7 @@ fn login_over_the_per_user_token_limit_evicts_the_least_recently_refreshed_token
 
     let (mut script, _, second, third) = three();
     let call = script.force_allow("alice", 2, Some(second), put("/app/x", "1"));
-    let words = ["had been evicted by call"];
+    let words = ["because of the limit on tokens"];
     assert_violates(&script.history(), "P6", &[call, second, third], &words);
 
     let (mut script, first, ..) = three();
@@ -242,7 +242,7 @@ fn verdict_names_the_lagging_member_that_rejected_a_new_token() {
     script.respond(call, Err(Refusal::InvalidToken));
     let words =
         format!("n3 served the state at index {seen}, and the token was issued at index {issued}");
-    assert_violates(&script.history(), "P7", &[call], &[&words]);
+    assert_violates(&script.history(), "P7", &[call, alice], &[&words]);
 }
 
 #[test]

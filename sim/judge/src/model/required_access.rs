@@ -2,7 +2,8 @@
 //! its user lacked show whether the call disclosed data, and whether the mistake was at the boundary of a granted range
 //! (P14).
 
-use crate::model::{AuthAccounts, KeyRange};
+use super::accounts::AuthAccounts;
+use super::span::KeyRange;
 use crate::record::operations::key_accesses;
 use crate::record::{GrantKind, Op, words};
 

@@ -1,7 +1,8 @@
-//! Names the first difference between the auth data of two members whose hashes differ (P9).
+//! Names the first difference between the states of two members whose hashes differ (P9).
 
 use crate::run::recorder::HistoryRecorder;
 use gatehouse_judge::record::AnnotationKind;
+use gatehouse_judge::record::key_bytes::{escaped, text_of};
 use std::collections::BTreeMap;
 
 /// Annotates the history with that difference. The text has no password hash and no token.
@@ -18,9 +19,16 @@ pub(super) fn annotate(recorder: &HistoryRecorder, members: [u64; 2]) {
         let token = first(members, [&a.tokens, &b.tokens], |_, it| {
             format!("a token of {}", it.user)
         });
+        let key = first(members, [&a.history, &b.history], |at, it| {
+            format!(
+                "the key {} of revision {}",
+                escaped(&text_of(&it.key)),
+                at.main
+            )
+        });
         // A member may have applied a token's refresh or expiry since its hash was taken.
         let is_same_index = a.meta.applied_index == b.meta.applied_index;
-        user.or(role).or(token.filter(|_| is_same_index))
+        user.or(role).or(token.or(key).filter(|_| is_same_index))
     });
     if let Some(text) = difference {
         recorder.annotate(AnnotationKind::Disagreement, members[1], text);
