@@ -124,6 +124,17 @@ impl Subjects {
         }
     }
 
+    /// Sets the reason that the credential had ended without a call: by time, by the removal of its key, or by a recovery.
+    #[must_use]
+    pub(crate) fn with_ended_credential(mut self) -> Subjects {
+        self.reason = Some(Reason {
+            kind: ReasonKind::CredentialEnded,
+            call: None,
+            key: None,
+        });
+        self
+    }
+
     /// Adds calls that prove the failure.
     #[must_use]
     pub(crate) fn with_calls(mut self, calls: impl IntoIterator<Item = u64>) -> Subjects {

@@ -230,9 +230,15 @@ fn passing_run_has_no_race() {
 #[test]
 fn verdict_names_the_cause() {
     for (bug, expected) in [
-        ("snapshot-staging-kept", "tokens differ: only n3 has"),
+        (
+            "snapshot-staging-kept",
+            "at the end, only n3 has the user alice",
+        ),
         ("buffered-size-too-low", "[\"step "),
-        ("shared-identity-slot/a", "roles grants read access to a/x"),
+        (
+            "shared-identity-slot/a",
+            "has ever granted read access to a/x",
+        ),
     ] {
         let run = failing_run(built(bug).unwrap()).unwrap();
         let text = format!("{} {:?}", run.verdict, run.verdict.explanation);

@@ -4,7 +4,9 @@ use super::races::failing_run;
 use super::run_plan;
 use gatehouse::planted::Bug;
 use gatehouse_judge::calls::{self, Call};
-use gatehouse_judge::record::{Grant, GrantKind, History, HistoryEventKind, Op};
+use gatehouse_judge::record::{
+    FORCE_NEW_CLUSTER_KIND, Grant, GrantKind, History, HistoryEventKind, Op,
+};
 use gatehouse_judge::subjects::ReasonKind;
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::{KeyRange, Refusal};
@@ -136,6 +138,40 @@ fn user_of<'h>(history: &'h History, calls: &BTreeMap<u64, Call<'h>>, call: &Cal
         .unwrap_or_default()
 }
 
+fn has_ended_without_call(history: &History, call: &Call<'_>) -> bool {
+    let signer = history.events.iter().find_map(|event| match event.what {
+        HistoryEventKind::SignedWith {
+            call: login,
+            signing_key,
+        } if Some(login) == call.token => Some(signing_key),
+        _ => None,
+    });
+    let offsets_ms = history.events.iter().filter_map(|event| match &event.what {
+        HistoryEventKind::Fault { what } => what
+            .to_string()
+            .strip_prefix(&format!("clock of n{} is ", call.member))?
+            .strip_suffix(" ms ahead")?
+            .parse::<i128>()
+            .ok(),
+        _ => None,
+    });
+    let clock_us = i128::from(call.ended_us) + offsets_ms.fold(0, i128::max) * 1_000;
+    history.events[..call.ended.min(history.events.len())]
+        .iter()
+        .any(|event| match &event.what {
+            HistoryEventKind::Applied(entry) => {
+                entry.kind == "token-expire" || entry.kind == FORCE_NEW_CLUSTER_KIND
+            }
+            HistoryEventKind::Signed(jwt) => {
+                Some(jwt.call) == call.token && i128::from(jwt.expires_us) < clock_us
+            }
+            HistoryEventKind::KeysLoaded {
+                member, oldest_key, ..
+            } => *member == call.member && signer.is_some_and(|it| it < *oldest_key),
+            _ => false,
+        })
+}
+
 fn is_true(history: &History, verdict: &Verdict) -> bool {
     let (calls, reason) = (
         calls::read(history),
@@ -177,17 +213,33 @@ fn is_true(history: &History, verdict: &Verdict) -> bool {
     let by = changed.and(reason.call).map(|it| calls[&it].op);
     match (reason.kind, &reason.key) {
         (ReasonKind::GrantEnded, Some(key)) => ends(&|it| it.covers(user, key)),
-        (ReasonKind::GrantEnded, None) => change.is_some_and(|(before, after)| is_wider(before, &after[0])),
-        (ReasonKind::NoGrant, Some(key)) => !user.is_empty() && !states.iter().any(|it| it.covers(user, key)),
-        (ReasonKind::NoGrant, None) => !user.is_empty() && !states.iter().any(|it| it.held.contains(&(user, "root"))),
-        (ReasonKind::Granted, _) => change.is_none_or(|(before, after)| is_wider(&after[0], before)),
-        (ReasonKind::NoCredential, _) => ends(&|it| !it.is_enabled) && (user.is_empty() || verdict.sentence.contains("ignored")),
-        (ReasonKind::AuthOff, _) => ends(&|it| it.is_enabled) || !states.iter().any(|it| it.is_enabled),
+        (ReasonKind::GrantEnded, None) => {
+            change.is_some_and(|(before, after)| is_wider(before, &after[0]))
+        }
+        (ReasonKind::NoGrant, Some(key)) => {
+            !user.is_empty() && !states.iter().any(|it| it.covers(user, key))
+        }
+        (ReasonKind::NoGrant, None) => {
+            !user.is_empty() && !states.iter().any(|it| it.held.contains(&(user, "root")))
+        }
+        (ReasonKind::Granted, _) => {
+            change.is_none_or(|(before, after)| is_wider(&after[0], before))
+        }
+        (ReasonKind::NoCredential, _) => {
+            ends(&|it| !it.is_enabled) && (user.is_empty() || verdict.sentence.contains("ignored"))
+        }
+        (ReasonKind::AuthOff, _) => {
+            ends(&|it| it.is_enabled) || !states.iter().any(|it| it.is_enabled)
+        }
         (ReasonKind::CredentialEnded, _) if is_login => ends(&is_password),
         (ReasonKind::CredentialEnded, _) => match by {
-            Some(Op::ChangePassword { user: of, .. } | Op::UserDelete { user: of } | Op::Login { user: of, .. }) => of == user,
+            Some(
+                Op::ChangePassword { user: of, .. }
+                | Op::UserDelete { user: of }
+                | Op::Login { user: of, .. },
+            ) => of == user,
             Some(op) => *op == Op::AuthDisable {},
-            None => reason.call.is_none() && history.events.iter().any(|it| matches!(&it.what, HistoryEventKind::Applied(it) if it.kind == "token-expire")),
+            None => reason.call.is_none() && has_ended_without_call(history, blamed),
         },
         (ReasonKind::CredentialValid, _) if is_login => ends(&|it| !is_password(it)),
         (ReasonKind::CredentialValid, _) => reason.call == blamed.token,
@@ -210,14 +262,15 @@ fn is_auth_decision(history: &History, verdict: &Verdict) -> bool {
         && !verdict.sentence.contains("should have been")
         && !verdict.sentence.contains("the limit of")
         || has("wrongly refused") && is_denied
-        || has("valid token")
+        || has("valid token") && !verdict.sentence.contains("issued a JWT")
         || has("after its access had ended")
 }
 
 #[test]
 fn reason_of_every_planted_bug_is_true() {
     let about_access = [
-        "P1", "P2", "P3", "P4", "P5", "P6", "P7", "P12", "P13", "P14", "P15", "P16",
+        "P1", "P2", "P3", "P4", "P5", "P6", "P7", "P12", "P13", "P14", "P15", "P16", "P17", "P25",
+        "P29",
     ];
     let (mut kinds, mut wrong) = (BTreeSet::new(), Vec::new());
     for bug in Bug::ALL

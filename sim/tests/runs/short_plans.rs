@@ -157,7 +157,7 @@ fn client_without_network_times_out_and_excuses_no_other_client() {
             client = [
               {{ name = 'admin', user = 'root', steps = [{{ do = 'revoke-role', user = 'alice', role = 'app', after_ms = 300 }}] }},
               {{ name = 'alice', user = 'alice', steps = [{{ do = 'watch', prefix = 'a/', for_ms = 4000 }}] }},
-              {{ name = 'other', user = 'root', member = 1, steps = [
+              {{ name = 'other', user = 'root', member = 1, copies = 2, steps = [
                 {{ do = 'get', key = 'z', after_ms = 100, timeout_ms = 20000, expect = 'timeout', repeat = 3 }}] }}]"
         )
     };

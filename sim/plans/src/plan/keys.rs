@@ -93,22 +93,20 @@ pub(super) fn shorten(table: &mut Table) {
 }
 
 fn list_of(bytes: &[u8]) -> Value {
-    let parts = bytes.utf8_chunks().flat_map(|chunk| {
-        let text = Some(chunk.valid()).filter(|it| !it.is_empty());
-        let invalid = chunk.invalid().iter().copied();
+    let valid = bytes.utf8_chunks().next().map_or("", |it| it.valid());
+    let text = valid.split(char::MAX).next().filter(|it| !it.is_empty());
+    let rest = bytes[text.map_or(0, str::len)..].iter().copied();
+    Value::Array(
         text.map(Value::from)
             .into_iter()
-            .chain(invalid.map(Value::from))
-    });
-    Value::Array(parts.collect())
+            .chain(rest.map(Value::from))
+            .collect(),
+    )
 }
 
 /// Returns an escape such as `\xff` in the `source` of a plan, which looks like a byte but is a character of two bytes.
 /// `written` is the same plan without comments and escapes.
-pub(super) fn misleading_escape<'s>(
-    source: &'s str,
-    written: impl Fn() -> String,
-) -> Option<&'s str> {
+pub(super) fn misleading_escape(source: &str, written: impl Fn() -> String) -> Option<&str> {
     let written = std::cell::LazyCell::new(written);
     let escapes = source
         .match_indices("\\x")

@@ -108,6 +108,15 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Plan, PlanReadError> {
         cause,
     };
     plan.check().map_err(invalid)?;
+    // Histories use this character to mark bytes that are no text.
+    if text.contains(char::MAX) || text.to_ascii_lowercase().contains("\\u0010ffff") {
+        return Err(invalid(PlanError {
+            field: "U+10FFFF".to_owned(),
+            problem:
+                "a plan cannot contain this character; in a key or value, write its bytes as a list"
+                    .to_owned(),
+        }));
+    }
     if let Some(escape) = keys::misleading_escape(text, || super::text(&plan)) {
         let digits = &escape[2..];
         return Err(invalid(PlanError {

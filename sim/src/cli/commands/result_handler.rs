@@ -141,7 +141,7 @@ impl<'s> FuzzResultHandler<'s> {
                 let copy =
                     minimised_plan_path(&self.args.report, (&run.scenario, run.seed), finding);
                 std::fs::copy(&stored.plan, &copy).map_err(with_path(&copy))?;
-                return Ok(Some(stored));
+                return Ok(Some(*stored));
             }
             Ok(MinimisationOutcome::NotReproduced(plan_file)) => {
                 report.warn(

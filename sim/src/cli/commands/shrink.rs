@@ -54,7 +54,7 @@ pub(crate) struct MinimisationSummary {
 
 pub(crate) enum MinimisationOutcome {
     /// The plan was minimised and saved.
-    Stored(MinimisationSummary),
+    Stored(Box<MinimisationSummary>),
     /// The failure did not occur again when the plan was rerun. The plan was saved without minimisation, at this path.
     NotReproduced(PathBuf),
 }
@@ -141,7 +141,7 @@ pub(crate) fn shrink_and_save(
     }
     let failed_step = |run: &FinishedRun| run.failed_step().map(|step| step.number);
     let symptom = |run: &FinishedRun| run.verdict.headline.replace(char::is_numeric, "");
-    Ok(MinimisationOutcome::Stored(MinimisationSummary {
+    Ok(MinimisationOutcome::Stored(Box::new(MinimisationSummary {
         not_needed: removed_parts(plan, &smaller),
         former_symptom: (symptom(failed) != symptom(&run)).then(|| failed.verdict.headline.clone()),
         sequence_steps: failed_step(failed).zip(failed_step(&run)),
@@ -162,7 +162,7 @@ pub(crate) fn shrink_and_save(
         plan: file,
         sentence: smaller.why,
         history,
-    }))
+    })))
 }
 
 /// Returns the directories and file names under which the minimised plan may be saved, in order of preference.

@@ -46,7 +46,7 @@ impl SimulatedCluster {
                 }
                 let node = |machine: &LinkEnd| match machine {
                     LinkEnd::Member(member) => self.machine(*member).node(),
-                    LinkEnd::Client(name) => self.machine_of_client(name).id(),
+                    LinkEnd::Client(name, _) => self.machine_of_client(name).id(),
                 };
                 link_fault = Some(links::begin(network.link_fault(node)));
             }

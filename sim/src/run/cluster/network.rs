@@ -81,7 +81,8 @@ impl NetworkEffect {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum LinkEnd {
     Member(u64),
-    Client(String),
+    /// A client of the plan, with the names of its copies.
+    Client(String, Vec<String>),
 }
 
 /// The links from one group of machines to another, and optionally back.
@@ -103,7 +104,7 @@ impl MemberLinks {
         let pairs = pairs.flat_map(|(a, b)| [(a, b)].into_iter().chain(both.then_some((b, a))));
         let name = |machine: &LinkEnd| match machine {
             LinkEnd::Member(member) => format!("n{member}"),
-            LinkEnd::Client(name) => format!("\"{}\"", name.replace('"', "'")),
+            LinkEnd::Client(_, copies) => format!("\"{}\"", copies.join("\"+\"")),
         };
         let names = |side: &[LinkEnd]| Vec::from_iter(side.iter().map(name)).join("+");
         let arrow = if both { "<->" } else { "->" };

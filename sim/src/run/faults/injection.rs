@@ -113,8 +113,12 @@ impl Injection<'_> {
         let choose = |it: &MemberSelector| self.context.choose_once(it, &mut self.rng);
         let members = MemberSelector::choose_groups(groups, choose)?;
         let [a, b] = [0, 1].map(|side| {
-            let clients = groups[side].iter().filter_map(MemberSelector::client);
-            let clients = clients.map(|name| LinkEnd::Client(name.to_owned()));
+            let clients = self.context.plan.clients.iter().filter(|client| {
+                groups[side]
+                    .iter()
+                    .any(|it| it.client() == Some(&client.name))
+            });
+            let clients = clients.map(|it| LinkEnd::Client(it.name.clone(), it.names()));
             Vec::from_iter(clients.chain(members[side].iter().copied().map(LinkEnd::Member)))
         });
         Some(MemberLinks::between(&a, &b, direction))

@@ -29,8 +29,8 @@ pub(crate) struct Disturbance {
 pub(crate) struct Disturbances {
     /// Those that can affect every client.
     pub(crate) all: Vec<Disturbance>,
-    /// Those that affect only the calls of one client, by its name in the plan.
-    pub(crate) by_client: BTreeMap<String, Vec<Disturbance>>,
+    /// Those that affect only the calls of one client to one member.
+    pub(crate) by_client: BTreeMap<(String, u64), Vec<Disturbance>>,
     /// The periods in which a member applied a large deletion.
     pub(crate) deletions: Vec<(u64, u64)>,
     /// The members that a quorum is counted among, and those that consider themselves leader, from each change on.

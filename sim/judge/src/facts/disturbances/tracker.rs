@@ -13,8 +13,8 @@ enum ActiveFault<'h> {
     Member(u64, MemberFault),
     Cut(&'h str),
     Slow(&'h str),
-    /// A `Cut` or a `Slow` names this client.
-    Client(&'h str),
+    /// A `Cut` or a `Slow` affects the link between this client and this member.
+    Client(&'h str, u64),
     Latency,
     Loss,
     Garble,
@@ -32,7 +32,9 @@ impl ActiveFault<'_> {
         let (ActiveFault::Cut(links) | ActiveFault::Slow(links)) = self else {
             return vec![self];
         };
-        let clients = FaultEvent::clients(links).map(ActiveFault::Client);
+        let clients = FaultEvent::client_links(links)
+            .into_iter()
+            .map(|(name, member)| ActiveFault::Client(name, member));
         clients
             .chain(FaultEvent::joins_members(links).then_some(self))
             .collect()
@@ -40,9 +42,9 @@ impl ActiveFault<'_> {
 
     fn add_to(self, found: &mut Disturbances, disturbance: Disturbance) {
         match self {
-            ActiveFault::Client(name) => found
+            ActiveFault::Client(name, member) => found
                 .by_client
-                .entry(name.to_owned())
+                .entry((name.to_owned(), member))
                 .or_default()
                 .push(disturbance),
             _ => found.all.push(disturbance),
@@ -274,7 +276,7 @@ impl<'h> ClusterStabilityTracker<'h> {
                 Reach::Replication,
             ),
             F::Garble | F::NoLeader => (None, Reach::Replication),
-            F::Client(_) | F::Latency | F::Loss | F::Mirror(_) | F::Unknown => {
+            F::Client(..) | F::Latency | F::Loss | F::Mirror(_) | F::Unknown => {
                 (None, Reach::Everything)
             }
         };

@@ -9,6 +9,7 @@ use crate::facts::timeline::Timeline;
 use crate::record::calls::{Call, planned_name};
 use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Time in which a member works off the backlog of a fault, as a multiple of the fault's duration.
 const BACKLOG_FACTOR: u64 = 4;
@@ -65,8 +66,8 @@ pub(crate) struct Deadlines {
     pub(crate) commit: Deadline,
     /// The deadlines for responses and for deliveries, by member.
     members: BTreeMap<u64, [Deadline; 2]>,
-    /// The deadlines for the calls of each client whose own links had a fault.
-    by_client: BTreeMap<String, Deadlines>,
+    /// The deadlines for the calls over a link that had a fault, by client and member.
+    by_client: BTreeMap<String, BTreeMap<u64, Arc<Deadlines>>>,
     /// The delays that can hold up a renewal, by member.
     renewal_delays: BTreeMap<u64, Periods>,
     renewal_us: u64,
@@ -86,15 +87,20 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     pub(crate) fn of(timeline: &Timeline<'_>) -> Deadlines {
         let (found, progress) = (Disturbances::of(timeline), Progress::of(timeline));
-        let by_client = found.by_client.iter().map(|(name, own)| {
-            let mut found = found.clone();
-            found.all.extend(own);
-            (name.clone(), Deadlines::with(timeline, &found, &progress))
-        });
-        Deadlines {
-            by_client: by_client.collect(),
-            ..Deadlines::with(timeline, &found, &progress)
+        let mut deadlines = Deadlines::with(timeline, &found, &progress);
+        // One fault can affect many links in the same way.
+        let mut by_periods = BTreeMap::new();
+        for ((client, member), own) in &found.by_client {
+            let periods = Vec::from_iter(own.iter().map(|it| it.period));
+            let shared = by_periods.entry(periods).or_insert_with(|| {
+                let mut found = found.clone();
+                found.all.extend(own);
+                Arc::new(Deadlines::with(timeline, &found, &progress))
+            });
+            let by_member = deadlines.by_client.entry(client.clone()).or_default();
+            by_member.insert(*member, Arc::clone(shared));
         }
+        deadlines
     }
 
     fn with(timeline: &Timeline<'_>, found: &Disturbances, progress: &Progress) -> Deadlines {
@@ -224,9 +230,10 @@ impl Deadlines {
     }
 
     fn of_client(&self, call: &Call<'_>) -> &Deadlines {
-        self.by_client
-            .get(planned_name(call.client))
-            .unwrap_or(self)
+        let by_member = self.by_client.get(planned_name(call.client));
+        by_member
+            .and_then(|it| it.get(&call.member))
+            .map_or(self, |it| it)
     }
 
     /// Returns the deadline of a call whose token may be overdue. `docs/design.md`: it "waits for the token's expiry or
@@ -453,6 +460,24 @@ mod tests {
                 "{faults}"
             );
         }
+    }
+
+    #[test]
+    fn fault_of_a_client_suspends_only_the_deadlines_of_its_links() {
+        let all = deadlines("cut \"a>\"+\"b\"+n1 <-> \"c\"+n2");
+        let links = all
+            .by_client
+            .iter()
+            .map(|(client, it)| (client.as_str(), Vec::from_iter(it.keys().copied())));
+        assert_eq!(
+            Vec::from_iter(links),
+            [("a>", vec![2]), ("b", vec![2]), ("c", vec![1])]
+        );
+        assert!(
+            !all.by_client["b"][&2]
+                .delivery(2)
+                .is_calm(10_500_000, 10_500_000)
+        );
     }
 
     #[test]

@@ -50,10 +50,9 @@ pub(crate) fn wrong_decision(
     } = decision;
     let mut subjects = Subjects::from(vec![call.number]);
     let (property, reason) = match (reported, expected) {
-        (
-            Ok(()),
-            Err(refusal @ (Refusal::InvalidToken | Refusal::PermissionDenied | Refusal::UserEmpty)),
-        ) => wrongly_allowed(pass, call, (decision, refusal), &mut subjects),
+        (Ok(()), Err(refusal)) if is_about_access(refusal) => {
+            wrongly_allowed(pass, call, (decision, refusal), &mut subjects)
+        }
         (Err(Refusal::InvalidToken), Ok(())) => {
             let reason = reason::of_valid_token(pass, call).map(|it| it.add_to(&mut subjects));
             (
@@ -77,7 +76,10 @@ pub(crate) fn wrong_decision(
                 _ => other_wrong_decision(pass, call, decision),
             };
             subjects.calls.extend(calls);
-            (property, reason)
+            let remark = expected.err().filter(|it| is_about_access(*it));
+            let remark =
+                remark.map(|it| reason::remark_on_refusal(pass, call, (index, it), &mut subjects));
+            (property, reason + &remark.unwrap_or_default())
         }
     };
     if call.has_opened_stream() {
@@ -101,6 +103,13 @@ pub(crate) fn wrong_decision(
     let sentence = format!("{call} was {was} {location} {index}, but {reason}");
     PropertyViolation::new(detected_at.event, property, sentence, subjects)
         .with_headline(describe::headline(pass.evidence.run, call, kind))
+}
+
+fn is_about_access(refusal: Refusal) -> bool {
+    matches!(
+        refusal,
+        Refusal::InvalidToken | Refusal::PermissionDenied | Refusal::UserEmpty
+    )
 }
 
 /// Returns the property and the reason for a call that should have been rejected with `refusal`, and adds to `subjects`.

@@ -247,15 +247,28 @@ impl<'t> FaultEvent<&'t str> {
         }
     }
 
-    /// Returns the clients at the ends of `links`.
-    pub(crate) fn clients(links: &str) -> impl Iterator<Item = &str> {
-        links.split('"').skip(1).step_by(2)
+    /// Returns each client in `links` with each member on the other side.
+    pub(crate) fn client_links(links: &str) -> Vec<(&str, u64)> {
+        let mut clients = Vec::new();
+        let mut side = 0;
+        for (at, part) in links.split('"').enumerate() {
+            match at % 2 {
+                0 => side |= usize::from(part.contains('>')),
+                _ => clients.push((part, side)),
+            }
+        }
+        let members = String::from_iter(without_clients(links));
+        let across = |(client, side)| {
+            let other = members.split('>').nth(1 - side).unwrap_or_default();
+            numbers_after("n", other).map(move |member| (client, member))
+        };
+        clients.into_iter().flat_map(across).collect()
     }
 
     /// Whether `links` has a link between two members.
     pub(crate) fn joins_members(links: &str) -> bool {
         let members = String::from_iter(without_clients(links));
-        Self::clients(links).next().is_none() || members.split('>').all(|side| side.contains('n'))
+        members == links || members.split('>').all(|side| side.contains('n'))
     }
 
     /// Returns the members that are alone on their side of `links`.

@@ -69,7 +69,11 @@ impl ReplayRule for ContinuedStreamChecker {
             let call = evidence.run.call(*number);
             if let Some(cause) = stream.missed_end(evidence, call) {
                 let (name, member) = (describe::call(call), call.member);
-                let (subjects, reason) = stream.access.explain(pass, call);
+                let (mut subjects, reason) = stream.access.explain(pass, call);
+                // The model does not know the keys of JWTs.
+                if subjects.reason.is_none() {
+                    subjects = subjects.with_ended_credential();
+                }
                 let sentence =
                     format!("{name} got a further chunk after n{member} had {cause}{reason}");
                 findings.violation(call.ended, Property::P13, &sentence, subjects);

@@ -142,9 +142,7 @@ impl RunningBackup {
                     commit.due_after(from_us, wait_us) < end_us && local.is_calm(from_us, end_us);
                 is_late.then(|| {
                     let ms = (end_us - from_us) / 1_000;
-                    format!(
-                        "completed {ms} ms after its user had lost the permission at index {index}"
-                    )
+                    format!("completed {ms} ms after it had lost its access at index {index}")
                 })
             }
             (Outcome::Ok(_), None) => (self.denial_index)

@@ -255,7 +255,10 @@ impl<'h> ForceNewClusterRecovery<'h> {
                             describe_op(op),
                             self.survivor
                         );
-                        return Err(violation(&sentence, vec![*call, *login].into()));
+                        return Err(violation(
+                            &sentence,
+                            Subjects::from(vec![*call, *login]).with_ended_credential(),
+                        ));
                     }
                 }
                 _ => {}

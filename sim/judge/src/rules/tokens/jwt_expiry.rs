@@ -10,6 +10,7 @@ use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::subjects::Subjects;
 
 /// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
 /// does not read its clock at exactly the time that the history records. The history also rounds times to whole
@@ -89,11 +90,12 @@ fn check_use(pass: &RaftLogReplayState<'_>, used: TokenUse) -> Option<PropertyVi
         signed.call,
         call.member
     );
-    Some(violation_at(
-        detected_at,
+    let subjects = Subjects::from(vec![call.number, signed.call]).with_ended_credential();
+    Some(PropertyViolation::new(
+        detected_at.event,
         Property::P17,
         sentence,
-        vec![call.number, signed.call],
+        subjects,
     ))
 }
 

@@ -13,6 +13,7 @@ use crate::property::Property;
 use crate::record::Op;
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::subjects::Subjects;
 
 /// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
 /// time during the call, the JWT's signing key was not among the keys that the member trusted.
@@ -83,7 +84,7 @@ fn check_use(evidence: &GatehouseFacts<'_>, used: TokenUse) -> Option<PropertyVi
                 used.describe(),
                 call.member
             ),
-            vec![call.number, token],
+            Subjects::from(vec![call.number, token]).with_ended_credential(),
         )
     })
 }
@@ -138,7 +139,7 @@ fn check_late_data(
             "{} received revision {revision}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
             call.member
-        ), vec![call.number, token]))
+        ), Subjects::from(vec![call.number, token]).with_ended_credential()))
 }
 
 /// Returns a violation if `call` is a stream that stayed open long after its member had removed the key of its JWT,
@@ -161,5 +162,5 @@ fn check_watch_ends(
             describe::call(call),
             end.at_us.saturating_sub(removed_us) / 1_000,
             call.member
-        ), vec![call.number, token]))
+        ), Subjects::from(vec![call.number, token]).with_ended_credential()))
 }

@@ -21,19 +21,20 @@ pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings)
             continue;
         };
         let token = provider_token(evidence, call);
+        let mut subjects = Subjects::from(vec![call.number]).with_calls(call.token);
         let problem = if call.stream_error() == Some(EXPIRED) && !may_have_ended(evidence, call) {
             Some(
                 "was ended for an expired token, but had no expired token of an identity provider"
                     .to_owned(),
             )
         } else {
+            subjects = subjects.with_ended_credential();
             let running = token.and_then(|token| RunningCall::of(evidence, call, token, end.at_us));
             running.and_then(|running| running.late_data().or_else(|| running.late_end(findings)))
         };
         if let Some(problem) = problem {
             let sentence = format!("{} {problem}", describe::call(call));
-            let calls = Subjects::from(vec![call.number]).with_calls(call.token);
-            findings.violation(end.event, Property::P29, &sentence, calls);
+            findings.violation(end.event, Property::P29, &sentence, subjects);
         }
     }
 }

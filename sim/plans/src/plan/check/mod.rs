@@ -634,6 +634,12 @@ impl Plan {
             }
             for it in side {
                 match it.client() {
+                    Some(name) if name.contains(['"', '#']) => {
+                        return invalid(
+                            field,
+                            "the name of a client in a fault cannot contain `\"` or `#`",
+                        );
+                    }
                     Some(name) if self.clients.iter().any(|it| it.name == name) => {}
                     Some(name) => {
                         return invalid(
