@@ -70,7 +70,8 @@ fn stale_read_may_return_only_what_was_written_before_the_revocation() {
 
 #[test]
 fn conflict_names_a_grant_that_came_too_late() {
-    let (give, take) = ("give-role {:user a :role r}", "take-role {:user a :role r}");
+    let give = "give-role {:user a :role r}";
+    let take = "take-role {:user a :role r}";
     let grant = "grant {:role r :action read :prefix k}";
     let stale = |calls: &[&str]| outline(calls, Some(Duration::MAX));
     assert_eq!(stale(&[give, grant, take, READ, DENIED]), "ok []");

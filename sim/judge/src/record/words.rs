@@ -386,7 +386,8 @@ fn watched(watched: &WatchCallResult) -> String {
 
 /// Describes a watch event, such as `/app/x=1 of revision 7` or `the deletion of /app/x of revision 8`.
 pub fn change(change: &ReceivedWatchEvent) -> String {
-    let (key, revision) = (escaped(&change.key), change.revision);
+    let key = escaped(&change.key);
+    let revision = change.revision;
     match &change.value {
         Some(value) => format!("{key}={} of revision {revision}", short_value(value)),
         None => format!("the deletion of {key} of revision {revision}"),

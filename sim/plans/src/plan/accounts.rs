@@ -159,7 +159,8 @@ fn first_password(user: &str) -> Text {
 
 fn creation(users: &DeclaredUsers, roles: &DeclaredRoles) -> Vec<Op> {
     let user_with = |user: &Text, roles: &[Text]| {
-        let (name, password) = (|| user.clone(), first_password(user));
+        let name = || user.clone();
+        let password = first_password(user);
         let grants = roles
             .iter()
             .cloned()

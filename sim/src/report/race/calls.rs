@@ -209,7 +209,8 @@ impl<'h> CallScan<'_, 'h> {
     fn check(&self, number: u64) -> Option<RaceStep> {
         let member = self.subjects.named_call(number)?.member;
         let index = self.applied.get(&member).copied().unwrap_or_default();
-        let (subject, lag) = (self.describe(number), self.lag(number, index));
+        let subject = self.describe(number);
+        let lag = self.lag(number, index);
         let text = format!("n{member} checks {subject}; it has applied index {index}{lag}");
         let mut step = self.decision(Some(number), member, "checks".to_owned(), text);
         step.importance = match step.is_blamed || self.subjects.is_login(number) {
@@ -223,7 +224,8 @@ impl<'h> CallScan<'_, 'h> {
         let call = self.subjects.named_call(number)?;
         let (member, is_login) = (call.member, matches!(call.op, Op::Login { .. }));
         let index = self.applied.get(&member).copied().unwrap_or_default();
-        let (subject, lag) = (self.describe(number), self.lag(number, index));
+        let subject = self.describe(number);
+        let lag = self.lag(number, index);
         let checked = if is_login {
             "has checked the password, and "
         } else {
@@ -242,7 +244,8 @@ impl<'h> CallScan<'_, 'h> {
 
     fn read(&self, number: u64, index: u64) -> Option<RaceStep> {
         let member = self.subjects.named_call(number)?.member;
-        let (subject, lag) = (self.describe(number), self.lag(number, index));
+        let subject = self.describe(number);
+        let lag = self.lag(number, index);
         let applied = self
             .applied
             .get(&member)

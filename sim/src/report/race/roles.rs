@@ -11,7 +11,8 @@ const STEPS_MAX: usize = 3;
 pub(super) fn steps(history: &History, race: &[RaceStep]) -> Vec<RaceStep> {
     let times = BTreeSet::from_iter(race.iter().map(|step| (step.at_us, step.event)));
     let mut events = history.events.iter().enumerate().peekable();
-    let (mut roles, mut steps) = (Roles::default(), Vec::new());
+    let mut roles = Roles::default();
+    let mut steps = Vec::new();
     for (at_us, event) in times {
         while let Some((_, it)) =
             events.next_if(|(number, it)| (it.at_us, *number) < (at_us, event))

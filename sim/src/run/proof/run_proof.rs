@@ -5,7 +5,7 @@ use super::goal::Goal;
 use gatehouse_plans::matrix::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What one run has tested.
+/// The goals that one run has tested.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RunProof {

@@ -104,15 +104,19 @@ pub(super) fn of_token(
 }
 
 fn of_jwt(pass: &RaftLogReplayState<'_>, jwt: &IssuedJwt, index: u64) -> CredentialEnd {
-    let (user, claim, login) = (&jwt.user, jwt.revision, jwt.call);
+    let user = &jwt.user;
+    let claim = jwt.revision;
+    let login = jwt.call;
     let mut changes = pass.epoch_changes(user, 0, index);
     let (name, end, defect) = if jwt.is_from_provider() {
         let is_deletion =
             |it: &AuthChange| matches!(pass.evidence.run.call(it.call).op, Op::UserDelete { .. });
-        let defect = match jwt.forged {
-            true if user == "root" => "names root, which only the cluster's own tokens may",
-            true => "has an invalid claim or header, or was signed with an untrusted key",
-            false => "names a user who did not exist",
+        let defect = if !jwt.forged {
+            "names a user who did not exist"
+        } else if user == "root" {
+            "names root, which only the cluster's own tokens may"
+        } else {
+            "has an invalid claim or header, or was signed with an untrusted key"
         };
         (
             format!("its token from the identity provider (call {login})"),
@@ -126,9 +130,10 @@ fn of_jwt(pass: &RaftLogReplayState<'_>, jwt: &IssuedJwt, index: u64) -> Credent
                 .entry(it.index)
                 .is_some_and(|it| it.applied.auth_revision > claim)
         };
-        let defect = match jwt.forged {
-            true => "was signed with an untrusted key",
-            false => "names a user or a revision that did not exist",
+        let defect = if jwt.forged {
+            "was signed with an untrusted key"
+        } else {
+            "names a user or a revision that did not exist"
         };
         (
             format!("its JWT of auth revision {claim} (from call {login})"),

@@ -161,7 +161,8 @@ impl<'p, 'e> AuthChanges<'p, 'e> {
 
     /// Explains why the model rejects `call` with `refusal`, which is about its credential or its permissions.
     pub(crate) fn why_refused(&self, call: &ClientCall<'_>, refusal: Refusal) -> Explanation {
-        let (pass, user) = (self.pass, self.pass.evidence.run.user_of(call));
+        let pass = self.pass;
+        let user = pass.evidence.run.user_of(call);
         let op = &self.accesses(call);
         let end = call.token.map(|login| {
             (
@@ -209,9 +210,12 @@ impl<'p, 'e> AuthChanges<'p, 'e> {
             first.enabled_by = Some(change.call);
         }
         let is_anonymous = first.reason.kind == ReasonKind::NoCredential;
-        first.fitting(self.indexes(|it| match it.is_enabled() {
-            true => (!is_anonymous && it.admits(user, op)).then(|| valid.clone()),
-            false => Some(ALWAYS),
+        first.fitting(self.indexes(|it| {
+            if it.is_enabled() {
+                (!is_anonymous && it.admits(user, op)).then(|| valid.clone())
+            } else {
+                Some(ALWAYS)
+            }
         }))
     }
 

@@ -190,7 +190,7 @@ fn root_user_must_keep_the_root_role_while_auth_is_enabled() {
     let op = user_delete("root");
     let call = script.force_deny("ada", None, op, Refusal::InvalidManagement);
     let words = ["should have been refused with `user name is empty`"];
-    assert_violates(&script.history(), "P1", &[call], &words);
+    assert_violates(&script.history(), "P1", &[call, AUTH_ENABLE_CALL], &words);
 
     let mut script = TestHistoryBuilder::new();
     let call = script.force_allow("root", 1, None, Op::AuthEnable {});
